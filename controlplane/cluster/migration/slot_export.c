@@ -52,6 +52,7 @@ void slot_export_start(struct cluster *c, const struct cluster_node *target, con
     struct slot_job *job = slot_job_new(c, JOB_CONNECTING, name, target, slots);
     bool other_port = c->config.tls_replication != c->config.tls && target->pport;
     job->fenced = target->handover.able;
+    job->no_evict = no_evict && job->fenced;
     job->attached = true;
     memcpy(job->ip, target->ip, sizeof(job->ip));
     struct migration_order *order = slot_jobs_order(c, MIGRATION_CONNECT, job->id);
@@ -59,8 +60,6 @@ void slot_export_start(struct cluster *c, const struct cluster_node *target, con
     order->port = other_port ? target->pport : target->port;
     order->slots = job->slots;
     order->fenced = job->fenced;
-    if (no_evict && job->fenced) /* the shell sends it as a capability, with the request */
-        slot_job_send(c, job, "noevict");
 }
 
 bool slot_export_cancel(struct cluster *c, struct slot_job *job)
@@ -78,6 +77,7 @@ static void request_send(struct cluster *c, struct slot_job *job)
     struct migration_order *order = slot_jobs_order(c, MIGRATION_REQUEST, job->id);
     order->text = job->name;
     order->slots = job->slots;
+    order->no_evict = job->no_evict;
     order->fenced = job->fenced;
     slot_job_enter(c, job, JOB_ESTABLISHING);
 }

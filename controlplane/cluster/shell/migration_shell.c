@@ -19,8 +19,6 @@ struct migration_link {
     uint64_t id;
     struct export_job *export; /* NULL: an import, or an export that could not start */
     struct import_link import;
-    const char *capability; /* a constant word that was ordered before MIGRATION_REQUEST, or NULL */
-    bool requested;
     bool closed;         /* the export has had its last order */
     const char *failure; /* to report in the next round */
 };
@@ -146,7 +144,7 @@ static bool request_send(struct migration_link *link, const struct migration_ord
     for (uint32_t i = 0; i < REQUEST_WORDS + count; i++)
         r->argv[i] = slice_str(i < REQUEST_WORDS ? words[i] : r->numbers[i - REQUEST_WORDS]);
     bool sent = (!order->fenced || words_send(link->export, "CAPA", "slotwire")) &&
-                (!link->capability || words_send(link->export, "CAPA", link->capability)) &&
+                (!order->no_evict || words_send(link->export, "CAPA", "noevict")) &&
                 export_send(link->export, r->argv, REQUEST_WORDS + count);
     free(r);
     return sent;
@@ -165,13 +163,10 @@ static void export_close(struct migration_link *link)
 static void export_obey(struct migration_link *link, const struct migration_order *order)
 {
     bool sent = true;
-    link->requested |= order->kind == MIGRATION_REQUEST;
     if (order->kind == MIGRATION_CLOSE)
         export_close(link);
     else if (order->kind == MIGRATION_REQUEST)
         sent = request_send(link, order);
-    else if (order->kind == MIGRATION_SEND && !link->requested)
-        link->capability = order->text;
     else if (order->kind == MIGRATION_SEND)
         sent = words_send(link->export, order->text, NULL);
     else

@@ -113,6 +113,7 @@ struct slot_job {
     enum slot_job_state state, outcome;
     bool importing;
     bool fenced;   /* both sides are slotwire nodes */
+    bool no_evict; /* an export that the target must not evict keys for */
     bool attached; /* the data path has this job, and has not received its last order */
     bool alarmed;  /* JOB_IN_DOUBT has been reported */
     bool awaited;  /* an import: MIGRATION_ENDED is still to come */

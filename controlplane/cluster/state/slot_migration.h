@@ -60,7 +60,8 @@ enum migration_order_kind {
 
 struct migration_order {
     enum migration_order_kind kind;
-    bool fenced; /* CONNECT, REQUEST: the target takes part in the fenced handover */
+    bool fenced;   /* CONNECT, REQUEST: the target takes part in the fenced handover */
+    bool no_evict; /* REQUEST: also send CAPA noevict */
     uint16_t port, slot;
     uint64_t id;
     /* These are valid until the next step. */
