@@ -55,6 +55,7 @@ void on_output(const char *name, const char *line)
     n->has_loaded |= strstr(line, "DB loaded") != NULL || episode_start_ns == 0;
     n->lost_log |= strstr(line, "Out of memory for the replication log") != NULL;
     n->refused_exit |= strstr(line, "can't exit. Use SHUTDOWN FORCE") != NULL;
+    n->has_stray_keys |= strstr(line, "but the slot is assigned to another node") != NULL;
     /* The full resync that follows would hide a wrong offset. */
     if (strstr(line, "protocol error in the command stream") && !strstr(line, "memory"))
         fail("a malformed replication stream", "%s: %s", name, line);
@@ -83,6 +84,26 @@ static void replication_restart(struct client *c, struct server *n)
     note("%s: the operator restarts replication: %s", n->name, reply_summary(c->reply));
 }
 
+/* The remedy that diagnose gives for a restart from files that predate a migration. reconcile
+ * leaves it to the operator, because an interrupted key-by-key move looks the same. */
+static void stray_keys_delete(struct server *n)
+{
+    struct client lister = {0}, c = {0};
+    if (!reply_is_good(client_call(&lister, n->host, "CLUSTER NODES"))) {
+        client_close(&lister);
+        return;
+    }
+    n->has_stray_keys = strstr(lister.reply->str, "-<-") != NULL;
+    for (const char *at = lister.reply->str; (at = strchr(at, '[')) != NULL; at++) {
+        unsigned slot = (unsigned)atoi(at + 1);
+        note("%s: the operator deletes the stray keys of slot %u", n->name, slot);
+        if (reply_is_good(client_call(&c, n->host, "CLUSTER FLUSHSLOT %u", slot)))
+            client_call(&c, n->host, "CLUSTER SETSLOT %u STABLE", slot);
+    }
+    client_close(&lister);
+    client_close(&c);
+}
+
 /* Returns NULL if the node is in its steady state, or else what is missing. */
 static const char *node_problem(struct client *c, struct server *n)
 {
@@ -97,6 +118,8 @@ static const char *node_problem(struct client *c, struct server *n)
     if (reply_contains(info, "aof_has_dataset:0"))
         return "its AOF is incomplete";
     n->was_primary = reply_contains(info, "role:master") && !n->is_arbiter;
+    if (has(reconcile) && n->has_stray_keys && allowed_loss != LOSES_NOTHING)
+        stray_keys_delete(n);
     if (!n->is_listed)
         return NULL;
     if (reply_contains(info, "role:slave") && !reply_contains(info, "master_link_status:up"))

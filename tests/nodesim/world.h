@@ -37,6 +37,7 @@ struct server {
     bool busy;                /* a fault owns it, and starts it again */
     bool may_exit;            /* its disk has failed since it started */
     bool stopped_replicating; /* for a documented cause, and waits for the operator */
+    bool has_stray_keys;      /* it has loaded keys of slots that have moved away */
     bool refused_exit;        /* because its AOF is incomplete */
     bool lost_log;            /* for lack of memory, so its AOF lacks writes until a rewrite */
     bool tiny_slices;
