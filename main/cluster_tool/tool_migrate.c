@@ -5,7 +5,6 @@
 #include "text.h"
 #include "tool_inspect.h"
 
-#define NOEVICT_SINCE "0.6"
 #define POLL_MIN_MS 5
 #define POLL_MAX_MS 200
 /* How long the target gets to show the slots as its own if the source reports no success. */
@@ -111,11 +110,13 @@ static bool refusal_is_transient(const struct tool_client *c)
 /* The sizes of slots are estimates, so only the target can ensure that it evicts nothing. */
 static bool forbids_eviction(const struct batch *b)
 {
-    const char *version = member_field(&b->survey->members[b->from], "slotwire_version");
-    return !b->survey->options->allow_eviction && strverscmp(version, NOEVICT_SINCE) >= 0;
+    const struct member *source = &b->survey->members[b->from];
+    return !b->survey->options->allow_eviction && member_has(source, "slotwire_version") &&
+           !source->lacks_noevict;
 }
 
-static bool batch_start(struct batch *b)
+/* Returns false with the source's error set. */
+static bool job_request(struct batch *b)
 {
     struct tool_client *source = client_of(b, b->from);
     struct text command = {0};
@@ -127,11 +128,23 @@ static bool batch_start(struct batch *b)
         text_printf(&command, " %u %u", first, b->slots[i]);
     }
     text_printf(&command, " NODE %s%s", target_id(b), forbids_eviction(b) ? " NOEVICT" : "");
+    bool started = client_call(source, REDIS_REPLY_STATUS, command.data) != NULL;
+    free(command.data);
+    if (started || !forbids_eviction(b) || !source->refused ||
+        !strstr(source->error, "syntax error"))
+        return started;
+    b->survey->members[b->from].lacks_noevict = true;
+    return job_request(b);
+}
+
+static bool batch_start(struct batch *b)
+{
+    struct tool_client *source = client_of(b, b->from);
     /* A node may have closed an idle connection, and this command must not be sent twice. */
     (void)client_call(source, REDIS_REPLY_STRING, "CLUSTER INFO");
     uint64_t until_ms = tool_now_ms() + b->survey->options->timeout_s * UINT64_C(1000);
     bool started;
-    while (!(started = client_call(source, REDIS_REPLY_STATUS, command.data) != NULL)) {
+    while (!(started = job_request(b))) {
         snprintf(b->error, sizeof(b->error), "%s%s", source->error,
                  source->refused ? "" : ". The migration may have started, and may still complete");
         if (!refusal_is_transient(source) || tool_now_ms() >= until_ms || tool_interrupted() ||
@@ -139,7 +152,6 @@ static bool batch_start(struct batch *b)
             break;
         tool_sleep_ms(POLL_MAX_MS);
     }
-    free(command.data);
     return started;
 }
 

@@ -281,7 +281,8 @@ def changes_under_a_plan(a, b, c):
 
 
 class DyingTarget:
-    """Mocks a source, a target and the target's replica, so that the target dies at an exact point of a run."""
+    """Mocks a source, a target and the target's replica, so that the target dies at an exact point of a run.
+    They are from before NOEVICT, which their version does not show."""
     IDS = ["a" * 40, "b" * 40, "c" * 40]
 
     def __init__(self, last_command, promotes):
@@ -293,7 +294,8 @@ class DyingTarget:
                 me = mock.servers.index(self.server)
                 while (head := self.rfile.readline()) and not (mock.dead and me == 1):
                     lines = [self.rfile.readline().strip().decode() for _ in range(2 * int(head[1:]))]
-                    self.wfile.write(mock.encode(mock.reply(me, lines[1::2][:2][-1])).encode())
+                    reply = "-ERR syntax error" if "NOEVICT" in lines else mock.reply(me, lines[1::2][:2][-1])
+                    self.wfile.write(mock.encode(reply).encode())
 
         self.servers = [socketserver.ThreadingTCPServer((STOCK_IP, 0), Handler) for _ in self.IDS]
         self.names = ["%s:%d" % server.server_address for server in self.servers]
@@ -320,7 +322,8 @@ class DyingTarget:
                 return "-ERR Target node is not reachable on the cluster bus"
             self.jobs = [["name", "1", "target_node", self.IDS[1], "slot_ranges", "0-0", "state", "success"]]
             return "+OK"
-        return {"NODES": self.nodes(me), "INFO": "cluster_state:ok", "replication": "role:master", "GETSLOTMIGRATIONS": self.jobs,
+        info = "cluster_state:ok\r\nslotwire_version:0.6.0-dev\r\n"
+        return {"NODES": self.nodes(me), "INFO": info, "replication": "role:master", "GETSLOTMIGRATIONS": self.jobs,
                 "SHARDS": [["nodes", [["id", node] for node in shard]] for shard in (self.IDS[:1], self.IDS[1:])]}.get(word, "-ERR")
 
 
