@@ -3,6 +3,8 @@
 
 /* An import starts to evict this fraction below maxmemory (import_memory.c). */
 #define IMPORT_MARGIN_PART 64
+/* Copies with equal encodings differ by less than this fraction of their size. */
+#define COPY_VARIATION_PART 8
 
 #define BIT(part) (1u << (part))
 #define SERVING (BIT(PART_PRIMARY) | BIT(PART_RECEIVER))
@@ -30,6 +32,24 @@ const char *setting_name(enum setting setting)
     return rules[setting].name;
 }
 
+static bool is_far_above(uint64_t bytes, uint64_t usual)
+{
+    return bytes > usual + usual / COPY_VARIATION_PART;
+}
+
+bool profile_has_overflowed(const struct node_profile *p)
+{
+    return p->eviction != EVICTS_NOTHING && p->maxmemory > 0 &&
+           is_far_above(p->used_bytes, p->maxmemory);
+}
+
+/* A replica's own copy is larger than its primary's if it has other encodings or another server. */
+static uint64_t bytes_held(const struct candidacy *c)
+{
+    bool has_larger_copy = c->part == PART_PRIMARY && c->node->used_bytes > c->bytes;
+    return has_larger_copy ? c->node->used_bytes : c->bytes;
+}
+
 static bool exceeds_maxmemory(const struct candidacy *c)
 {
     uint64_t limit = c->node->maxmemory, model_limit = c->model->maxmemory;
@@ -40,8 +60,9 @@ static bool exceeds_maxmemory(const struct candidacy *c)
     if (c->part == PART_RECEIVER)
         return !c->waivers.eviction && c->bytes > limit - (evicts ? limit / IMPORT_MARGIN_PART : 0);
     /* A full cache is always about at its limit. */
-    bool is_as_large = model_limit > 0 && limit >= model_limit;
-    return c->bytes > limit && !is_as_large && !(evicts && c->waivers.eviction);
+    bool is_as_large =
+        model_limit > 0 && limit >= model_limit && !is_far_above(bytes_held(c), c->bytes);
+    return bytes_held(c) > limit && !is_as_large && !(evicts && c->waivers.eviction);
 }
 
 static enum fault setting_fault(const struct candidacy *c)
@@ -121,7 +142,7 @@ void fitness_explain(const struct candidacy *c, const char *node, const char *mo
     else if (fault == FAULT_MAXMEMORY)
         text_printf(text,
                     FITNESS_SIZE_PREFIX "%s of data would exceed its maxmemory of %s. Raise that%s",
-                    text_size(bytes, c->bytes), text_size(limit, c->node->maxmemory),
+                    text_size(bytes, bytes_held(c)), text_size(limit, c->node->maxmemory),
                     is_waivable ? ", or pass --allow-eviction" : "");
     else if (fault != FAULT_NONE)
         text_printf(text, "%s", causes[fault]);

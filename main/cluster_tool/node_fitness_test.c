@@ -17,6 +17,10 @@ enum { HOLDING = REPLICA | PRIMARY | RECEIVER | FOLLOWER, ALL = MEMBER | HOLDING
     {                                                     \
         .maxmemory = (limit), .eviction = EVICTS_ALL_KEYS \
     }
+#define FILLED_CACHE(limit, used)                                               \
+    {                                                                           \
+        .maxmemory = (limit), .used_bytes = (used), .eviction = EVICTS_ALL_KEYS \
+    }
 #define WITH(setting, value)                                         \
     {                                                                \
         .has_settings = true, .settings[SETTING_##setting] = (value) \
@@ -34,6 +38,8 @@ static const struct {
     {CACHE(BYTES - 1), CACHE(BYTES), EVICTION, 0, ""},
     {CACHE(BYTES - 1), CACHE(BYTES - 1), 0, RECEIVER, "exceed its maxmemory"},
     {CACHE(BYTES), CACHE(0), 0, RECEIVER, "exceed its maxmemory"},
+    {FILLED_CACHE(2 * BYTES, 3 * BYTES), CACHE(2 * BYTES), 0, PRIMARY, "exceed its maxmemory"},
+    {FILLED_CACHE(BYTES, BYTES + 100), CACHE(BYTES), 0, RECEIVER, "exceed its maxmemory"},
     {{.machine_memory = BYTES - 1}, {0}, EVICTION | MISMATCH, HOLDING, "machine's memory"},
     {CACHE(2 * BYTES), {.eviction = EVICTS_VOLATILE_KEYS}, 0, HOLDING, "maxmemory-policy"},
     {CACHE(2 * BYTES), {0}, EVICTION, 0, ""},

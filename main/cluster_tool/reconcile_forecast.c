@@ -59,6 +59,8 @@ void reconcile_forecast(struct layout *l, const struct step *step)
         struct layout_node *n = &l->nodes[i];
         n->synced = n->works;
         n->witness = false;
+        if (n->is_replica && (i == step->node || step->kind == STEP_BALANCE))
+            n->profile.used_bytes = 0; /* its primary's size is the better estimate */
         if (step->kind == STEP_VOTERS)
             n->voter = step->chosen[i];
         if (step->kind == STEP_JOIN && step->chosen[i])

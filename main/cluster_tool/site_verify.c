@@ -1,6 +1,7 @@
 #include "site_verify.h"
 #include <stdio.h>
 #include <stdlib.h>
+#include "tool_fitness.h"
 
 #define PATIENCE_S 2 /* for a node that may well be dead */
 #define ELECTION_POLL_MS 500
@@ -107,6 +108,26 @@ static bool earlier_version_is_fit(struct member *m)
            TOOL_FAIL("%s cannot accept writes, because its last snapshot has failed", c->name);
 }
 
+bool site_verify_memory(struct site *s)
+{
+    bool fits = true;
+    for (struct member *m = s->survey->members; m < s->survey->members + s->survey->list.count;
+         m++) {
+        char used[TEXT_SIZE_ROOM], limit[TEXT_SIZE_ROOM];
+        if (!m->usable)
+            continue;
+        profile_read(m);
+        if (!profile_has_overflowed(&m->profile))
+            continue;
+        tool_print("%s has %s of data, which exceeds its maxmemory of %s, so it evicts keys once "
+                   "its site is active. Raise its maxmemory.",
+                   m->client.name, text_size(used, m->profile.used_bytes),
+                   text_size(limit, m->profile.maxmemory));
+        fits = false;
+    }
+    return fits;
+}
+
 bool site_verify_takeover(struct site *s)
 {
     bool fit = site_check(s, "") != CHECK_FAILED || TOOL_FAIL("%s", contact(s)->client.error);
@@ -122,6 +143,7 @@ bool site_verify_takeover(struct site *s)
         }
         client_close(&m->client);
     }
+    fit &= site_verify_memory(s);
     (void)site_refresh(s);
     return fit;
 }

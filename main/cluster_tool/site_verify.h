@@ -3,6 +3,8 @@
 #pragma once
 #include "site_client.h"
 
+/* Returns false, after naming it, if a primary's last report shows that it would evict its data. */
+bool site_verify_memory(struct site *s);
 /* Waits until every reachable member has this role, and each slot belongs to one of them. At an
  * active site, they must also accept writes. */
 bool site_verify_role(struct site *s, const char *role, uint64_t until_ms);

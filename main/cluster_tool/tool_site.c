@@ -257,6 +257,7 @@ static enum tool_outcome promote(struct site *s)
             return site_order_failed(s);
         return checked == CHECK_PASSED && site_verify_takeover(s) ? TOOL_DONE : TOOL_AT_RISK;
     }
+    (void)site_verify_memory(s); /* a partial copy may be better than no service */
     if (!site_may_proceed(s, "Make this site writable with that data?", &outcome))
         return outcome;
     const redisReply *reply = site_order(s, REDIS_REPLY_INTEGER, words);

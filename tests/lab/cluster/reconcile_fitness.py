@@ -7,7 +7,7 @@ from tests.lib.cluster_cli import AT_RISK, run
 from tests.lib.reconciling import (FAILED, Run, created, eventually, expect_cluster, fresh, reconcile, refusal, shards_of,
                                    watching)
 from tests.lib.sites import DURABLE, NODES, is_primary, run_cases
-from tests.lib.standby import Cluster
+from tests.lib.standby import Cluster, await_equal, clusters
 
 CACHE = "maxmemory-policy allkeys-lru"
 LIBRARY = "#!lua name=own\nredis.register_function('one', function() return 1 end)"
@@ -88,6 +88,20 @@ def newcomer_with_a_library():
     expect_refusal([members[0], new], "--prune", cause="function library")
     expect("FUNCTION LOAD", members[0].call("FUNCTION", "LOAD", LIBRARY), b"own")
     reconcile([members[0], new], "--prune")
+
+
+def small_standby():
+    """Its limit was lowered after it had copied the data."""
+    active, standby = clusters((1, 0), (1, 0), directives=[CACHE])
+    node, = standby.nodes
+    fill(active.nodes, "key", 3000)
+    run("follow", node, "--source", active.nodes[0], "--yes")
+    await_equal(active, standby)
+    ok(node, "CONFIG", "SET", "maxmemory", "1mb")
+    for option in "--dry-run", "--yes":
+        run("switchover", node, option, code=FAILED, shows=["exceeds its maxmemory"])
+    expect("the keys", (node.call("DBSIZE"), active.nodes[0].call("DBSIZE")), (3000, 3000))
+    run("promote", node, "--detach", "--yes", shows=["exceeds its maxmemory"])
 
 
 def unfit_successor():
@@ -190,4 +204,4 @@ def copied_directory():
 
 run_cases(unfit_replacements, without_masterauth, asynchronous_newcomer, newcomer_with_a_library, unfit_successor,
           full_cache_fails_over, keys_in_few_slots, small_replica_of_the_receiver, large_keys, unfit_new_shard,
-          unfit_at_creation, watcher_reports_once, copied_directory)
+          unfit_at_creation, watcher_reports_once, copied_directory, small_standby)
