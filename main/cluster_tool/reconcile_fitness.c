@@ -14,6 +14,17 @@ static uint32_t model_of(const struct layout *l, uint32_t index)
     return model;
 }
 
+/* FUNCTION LOAD reaches one shard, so any primary may be the one that has the node's libraries. */
+static bool would_lose_library(struct observation *o, struct member *m)
+{
+    for (uint32_t i = 0; i < o->layout.count; i++) {
+        const struct layout_node *n = &o->layout.nodes[i];
+        if (n->slots > 0 && n->works && !has_own_library(m, observed_member(o, i)))
+            return false;
+    }
+    return true;
+}
+
 /* A node that replicates has proved that it can, and holds nothing of its own. */
 static void newcomer_examine(struct observation *o, uint32_t index, struct text *problems)
 {
@@ -27,7 +38,7 @@ static void newcomer_examine(struct observation *o, uint32_t index, struct text 
     struct member *primary = observed_member(o, model);
     if (o->layout.replicas > 0 || o->layout.prune || n->is_replica) /* it may have to replicate */
         n->profile.cannot_replicate = !link_check(m, primary, PART_REPLICA, problems);
-    n->profile.has_own_library = !n->is_replica && has_own_library(m, primary);
+    n->profile.has_own_library = !n->is_replica && would_lose_library(o, m);
 }
 
 void layout_profiles_read(struct observation *o, struct text *problems)

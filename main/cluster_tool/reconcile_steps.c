@@ -324,6 +324,15 @@ static bool target_check(void *observation, struct tool_client *target, const ch
            TOOL_FAIL("%s has lost a replica, so it gets no further slots", target->name);
 }
 
+static void leaving_mark(const struct observation *o, struct survey *s)
+{
+    for (uint32_t i = 0; i < o->layout.count; i++) {
+        unsigned index = node_list_find(&s->list, observed_id(o, i));
+        if (index != NODE_NONE)
+            s->members[index].is_leaving = o->layout.nodes[i].standing != STANDING_LISTED;
+    }
+}
+
 static bool rebalance_run(struct observation *o, const struct step *step, struct subcommand *b)
 {
     struct survey *s = &b->survey;
@@ -337,9 +346,11 @@ static bool rebalance_run(struct observation *o, const struct step *step, struct
                 (struct node_option){.name = observed_id(o, i), .weight = step->chosen[i]};
     }
     if (!survey_discover(s) || !slots_are_as_observed(o, &s->list) || !survey_measure(s) ||
-        !tool_plan_make(s, &b->plan) || !tool_plan_is_feasible(s, &b->plan))
+        !tool_plan_make(s, &b->plan))
         return false;
-    return libraries_spread(o, step, b) && tool_migrate(s, &b->plan, tool_plan_print(s, &b->plan));
+    leaving_mark(o, s);
+    return tool_plan_is_feasible(s, &b->plan) && libraries_spread(o, step, b) &&
+           tool_migrate(s, &b->plan, tool_plan_print(s, &b->plan));
 }
 
 /* The steps of other subcommands get the timeout that those have. */

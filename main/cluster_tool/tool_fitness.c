@@ -292,7 +292,8 @@ static void receiver_check(struct survey *s, const struct slot_plan *plan, unsig
     c.model = &target->profile;
     for (unsigned i = 0; receives && i < s->list.count; i++) {
         c.node = &s->members[i].profile;
-        if (strcmp(s->list.nodes[i].primary_id, s->list.nodes[index].id) == 0)
+        if (!s->members[i].is_leaving &&
+            strcmp(s->list.nodes[i].primary_id, s->list.nodes[index].id) == 0)
             (void)fitness_check(&c, &s->members[i], target, problems);
     }
 }

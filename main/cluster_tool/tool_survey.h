@@ -19,6 +19,7 @@ struct member {
     const char *unseen_by; /* for check: a member that suspects or lacks it, or NULL */
     bool linked;           /* for check: some member has a link to it, and does not suspect it */
     bool is_displaced;  /* another node answers at its internal address, where those links lead */
+    bool is_leaving;    /* reconcile is about to prune it, so it need not be fit */
     bool warned;        /* the user has been told that it does not answer */
     bool has_open_slot; /* for diagnose */
     bool disowns_slot;  /* the list gives it a slot that its own view gives to another node */

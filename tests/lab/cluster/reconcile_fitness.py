@@ -90,6 +90,16 @@ def newcomer_with_a_library():
     reconcile([members[0], new], "--prune")
 
 
+def library_of_any_shard():
+    members = created(2, "ab", replicas=0)
+    new, = fresh(NODES[2:3], "c")
+    expect("FUNCTION LOAD", new.call("FUNCTION", "LOAD", LIBRARY), b"own")
+    for node in members:
+        expect("FUNCTION LOAD", node.call("FUNCTION", "LOAD", LIBRARY), b"own")
+        run("reconcile", *members, new, "--replicas", 1, "--dry-run", code=FAILED, shows=["Add ", "too few data nodes"])
+        ok(node, "FUNCTION", "FLUSH")
+
+
 def small_standby():
     """Its limit was lowered after it had copied the data."""
     active, standby = clusters((1, 0), (1, 0), directives=[CACHE])
@@ -145,6 +155,18 @@ def small_replica_of_the_receiver():
     fill(members, tag_in(0, 100), 2000)
     ok(replica, "CONFIG", "SET", "maxmemory", "1mb")
     run("reshard", source, "--slots", "0-100", "--to", target, "--yes", code=FAILED, shows=["%r is unfit" % replica])
+
+
+def small_replica_is_pruned():
+    """The same run replaces it and removes the other shard."""
+    members = created(4, "abab", CACHE)
+    (kept, replica), _ = shards_of(members[0])
+    fill(members, "key", 2000)
+    ok(replica, "CONFIG", "SET", "maxmemory", "1mb")
+    listed = [kept, *fresh(NODES[4:5], "c", CACHE)]
+    Run(listed, "--prune", "--dry-run").finish(0).expect_no_change()
+    reconcile(listed, "--prune")
+    expect("the keys", key_count(listed), 2000)
 
 
 def large_keys():
@@ -204,4 +226,5 @@ def copied_directory():
 
 run_cases(unfit_replacements, without_masterauth, asynchronous_newcomer, newcomer_with_a_library, unfit_successor,
           full_cache_fails_over, keys_in_few_slots, small_replica_of_the_receiver, large_keys, unfit_new_shard,
-          unfit_at_creation, watcher_reports_once, copied_directory, small_standby)
+          unfit_at_creation, watcher_reports_once, copied_directory, library_of_any_shard, small_standby,
+          small_replica_is_pruned)
