@@ -6,7 +6,8 @@
  * exactly once, after a failure or after feed_stop(), and does not touch the job afterwards. It
  * never reconnects. Jobs that have not ended must have disjoint slots.
  *
- * Memory ordering: the two mails cover all fields but the atomic ones, which are relaxed. */
+ * Memory ordering: the two mails cover all fields but `moved` and the atomic ones, which are
+ * relaxed unless noted. */
 #pragma once
 #include <stdatomic.h>
 #include "keyhash.h"
@@ -30,8 +31,8 @@ struct feed_job {
     /* The keys that a reconciliation replaces in these slots are first saved to that file. */
     uint64_t unproved[SLOTS / 64];
     char save_name[SITE_FILE_SIZE];
-    bool save_refused; /* the feed ends instead */
-    bool version_1;    /* the source lacks version 2 of feed_wire.h */
+    _Atomic(bool) save_refused; /* the feed ends instead */
+    bool version_1;             /* the source lacks version 2 of feed_wire.h */
     /* The history that has been checked. The feed ends if the source has another one by now. */
     char replid[REPL_ID_SIZE + 1];
     /* NULL for a slotwire source. Otherwise it runs on the lcore and returns a stream that speaks
@@ -42,6 +43,11 @@ struct feed_job {
     void *open_arg;
     struct mailbox *control;
     struct mail ended; /* the control thread sets `run` */
+
+    /* While it is set, the feed reconciles nothing. Once the job is up, the control thread stores
+     * the slots that have become unproved since its check, and clears it with release. */
+    _Atomic(bool) awaits_recheck;
+    uint64_t moved[SLOTS / 64];
 
     char error[FEED_TEXT_SIZE]; /* valid with `ended`; "": stopped, or it needs a new connection */
     bool save_failed;           /* valid with `ended`: that is the error */

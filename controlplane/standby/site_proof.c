@@ -101,6 +101,11 @@ static bool has_aborted(const struct site_evidence *e, unsigned slot, int64_t si
     return false;
 }
 
+bool site_proof_has_moved(const struct site_evidence *e, unsigned slot, int64_t since_ms)
+{
+    return has_arrived(e, slot, since_ms) || has_aborted(e, slot, since_ms);
+}
+
 /* ---- proofs by replication ID ---- */
 
 /* Judges a position in the fork's parent. */

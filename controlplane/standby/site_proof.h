@@ -75,6 +75,9 @@ enum site_verdict {
 enum site_verdict site_proof_judge(const struct site_evidence *e, const struct site_position *at,
                                    unsigned slot);
 
+/* Returns true if the slot has an arrival or an abort after that time. */
+bool site_proof_has_moved(const struct site_evidence *e, unsigned slot, int64_t since_ms);
+
 /* For unproved slots: returns true if the source has lost nearly everything. The threshold is that
  * of a replica (docs/internals/cluster-rules.md, 22). */
 static inline bool site_proof_is_wipe(uint64_t source_keys, uint64_t own_keys)

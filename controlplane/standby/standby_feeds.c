@@ -1,5 +1,6 @@
 /* The feeds of a standby primary. Before each start, a query checks that the node at that address
- * belongs to the source and has not lost its data. */
+ * belongs to the source and has not lost its data. The sender notices only the moves after its
+ * start, so a second query then asks for those in between. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include "check.h"
@@ -94,6 +95,7 @@ static void on_ended(struct mail *mail, void *control)
     if (is_up(f) && at.state == SITE_SLOT_FOLLOWS)
         f->attempts = f->failed_jobs = 0;
     f->runs = false;
+    site_query_close(&f->probe); /* the answer to backlog_check() must not pass for a check */
     s->due_us = 0;
     f->guard.failed_saves = f->job.save_failed ? f->guard.failed_saves + 1 : 0;
     counts_add(&s->ended, &f->job);
@@ -146,6 +148,7 @@ static void job_start(struct standby_feed *f)
     f->job = (struct feed_job){.port = (uint16_t)f->to.port,
                                .version_1 = f->probe.remote.feed_version < 2,
                                .save_refused = f->guard.save_refused,
+                               .awaits_recheck = f->probe.remote.breaks.data != NULL,
                                .control = s->cluster.control,
                                .ended.run = on_ended};
     memcpy(f->job.address, f->probe.address, sizeof(f->job.address));
@@ -239,6 +242,35 @@ static bool job_try(struct standby_feed *f)
     return result == GUARD_PASSES;
 }
 
+static bool awaits_recheck(const struct standby_feed *f)
+{
+    return f->runs && atomic_load_explicit(&f->job.awaits_recheck, memory_order_relaxed);
+}
+
+static void recheck_round(struct standby_feed *f)
+{
+    struct standby *s = f->owner;
+    if (f->probe.state == QUERY_IDLE && is_up(f) && s->now_us >= f->due_us)
+        site_query_start(&f->probe, &f->to, SITE_WITH_INFO | SITE_WITH_HISTORY, s->now_us);
+    enum site_query_state state = site_query_poll(&f->probe, s->cluster.links, s->now_us);
+    if (state == QUERY_FAILED) {
+        standby_complain(s, &f->to, f->probe.error);
+        f->due_us = s->now_us + RETRY_US;
+    }
+    if (state != QUERY_ANSWERED)
+        return;
+    if (strcmp(f->probe.remote.breaks_replid, f->job.replid) == 0) {
+        standby_guard_recheck(s, &f->probe.remote, f->slots, f->job.moved);
+        if (standby_slots_first(f->job.moved) < SLOTS && standby_copies_are_full(s))
+            atomic_store_explicit(&f->job.save_refused, true, memory_order_relaxed);
+        atomic_store_explicit(&f->job.awaits_recheck, false, memory_order_release);
+    } else {
+        feed_stop(&f->job);
+        f->due_us = UINT64_MAX;
+    }
+    site_query_close(&f->probe);
+}
+
 static void feed_round(struct standby_feed *f)
 {
     struct standby *s = f->owner;
@@ -252,6 +284,10 @@ static void feed_round(struct standby_feed *f)
         standby_complain(s, &f->to,
                          "the function libraries of the source's shards conflict. Load the same "
                          "version on all of them");
+    if (awaits_recheck(f)) {
+        recheck_round(f);
+        return;
+    }
     if (f->probe.state == QUERY_IDLE && f->runs && s->now_us >= f->rate_us + RATE_PERIOD_US)
         backlog_check(f);
     if (f->probe.state == QUERY_IDLE && !f->runs && s->now_us >= f->due_us) {
@@ -278,7 +314,7 @@ static void feed_round(struct standby_feed *f)
     }
     if (f->runs)
         backlog_warn(f);
-    else if (!job_try(f))
+    else if (!job_try(f) || awaits_recheck(f))
         return;
     site_query_close(&f->probe);
 }

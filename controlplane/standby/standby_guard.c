@@ -221,6 +221,22 @@ enum guard_result standby_guard_check(struct standby *s, struct standby_guard *g
     return GUARD_PASSES;
 }
 
+void standby_guard_recheck(const struct standby *s, const struct site_remote *owner,
+                           const uint64_t slots[SLOTS / 64], uint64_t moved[SLOTS / 64])
+{
+    struct standby_guard g = {0};
+    standby_guard_collect(&g, owner, true);
+    for (unsigned first = 0, last; first < SLOTS; first = last + 1) {
+        struct site_position at;
+        last = site_slots_get(s->host.positions(s->host.arg), first, &at);
+        for (unsigned slot = first; slot <= last && at.epoch == s->record.epoch; slot++)
+            if (slots_have(slots, slot) &&
+                (g.has_gaps || site_proof_has_moved(&g.evidence, slot, at.time_ms)))
+                moved[slot / 64] |= UINT64_C(1) << slot % 64;
+    }
+    standby_guard_forget(&g);
+}
+
 bool standby_guard_knows(const struct standby *s, const struct site_remote *node)
 {
     for (unsigned first = 0, last; first < SLOTS; first = last + 1) {

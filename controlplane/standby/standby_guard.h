@@ -38,6 +38,10 @@ void standby_guard_collect(struct standby_guard *g, const struct site_remote *an
 enum guard_result standby_guard_check(struct standby *s, struct standby_guard *g,
                                       const struct site_remote *owner,
                                       const uint64_t slots[SLOTS / 64], bool surveyed);
+/* Takes an answer that the owner has given after the feed's start, and stores those of the slots
+ * that may have moved since their positions. */
+void standby_guard_recheck(const struct standby *s, const struct site_remote *owner,
+                           const uint64_t slots[SLOTS / 64], uint64_t moved[SLOTS / 64]);
 /* Ends an attempt, and frees its evidence. */
 void standby_guard_forget(struct standby_guard *g);
 /* Returns true if a slot of this shard has a position in the node's current or previous history. */

@@ -340,7 +340,7 @@ static void receiver_main(void *export)
             export_fail(x, "The source has sent an invalid message");
         needs = (needs || has_input) && slots_any(&r->needed);
         if (needs && !x->failed && r->groups_ahead < GROUPS_AHEAD_MAX &&
-            stream_unsent_bytes(x->stream) < EXPORT_WINDOW_BYTES)
+            stream_unsent_bytes(x->stream) < EXPORT_WINDOW_BYTES && receiver_save_is_ready(r))
             receiver_digests_send(r);
         else if (!has_input)
             input_await(r);

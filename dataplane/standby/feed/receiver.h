@@ -26,6 +26,7 @@ struct receiver_save {
     struct outbuf records;           /* not in the file yet */
     uint16_t database;               /* that the records have selected */
     struct partial_file file;
+    bool is_ready; /* `unproved` has got the job's moved slots */
 };
 
 struct receiver {
@@ -108,6 +109,8 @@ void receiver_functions_close(struct receiver *r);
 
 /* ---- receiver_save.c ---- */
 void receiver_save_open(struct receiver *r);
+/* Returns true once all unproved slots are known. No reconciliation may start before that. */
+bool receiver_save_is_ready(struct receiver *r);
 /* [fiber] Before a command is queued: saves those of its keys that are in hidden unproved slots. */
 void receiver_save_keys(struct receiver *r, const struct command *command, const struct slice *argv,
                         uint32_t argc);

@@ -37,7 +37,7 @@ static void file_create(struct receiver *r)
     struct export *x = &r->link.export;
     struct outbuf head = {.may_fail = true};
     struct rdb_writer writer = {.out = &head};
-    if (r->job->save_refused) {
+    if (atomic_load_explicit(&r->job->save_refused, memory_order_relaxed)) {
         save_fail(r, "the saved files have reached site-saved-copies-limit");
         return;
     }
@@ -248,6 +248,16 @@ void receiver_save_open(struct receiver *r)
 {
     memcpy(r->save.unproved.words, r->job->unproved, sizeof(r->job->unproved));
     r->save.records.may_fail = true;
+}
+
+bool receiver_save_is_ready(struct receiver *r)
+{
+    if (r->save.is_ready || atomic_load_explicit(&r->job->awaits_recheck, memory_order_acquire))
+        return r->save.is_ready;
+    for (unsigned i = 0; i < SLOTS / 64; i++)
+        r->save.unproved.words[i] |= r->job->moved[i];
+    r->save.is_ready = true;
+    return true;
 }
 
 void receiver_save_close(struct receiver *r)

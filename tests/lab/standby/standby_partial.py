@@ -11,7 +11,8 @@ from tests.lib.cluster_cli import await_run, run
 from tests.lib.rdb_strings import rdb_strings
 from tests.lib.seed import default_seed
 from tests.lib.sites import NODES, await_reply, boot, run_cases
-from tests.lib.standby import Cluster, await_equal, await_site, clusters, link_down, site_field
+from tests.lib.standby import Cluster, await_equal, await_site, clusters, link_delay, link_down, site_field
+from tests.lib.stock import info
 from tests.nodesim.lab import files
 
 PLAIN, VOLATILE = "rdbcompression no", 'save ""'
@@ -141,6 +142,19 @@ def abort(active, target):
     ok(target, "CLUSTER", "FLUSHSLOT", SLOT)
 
 
+def lose_keys(active, returns):
+    """SLOT returns empty, or a move of some keys is aborted. Returns the keys that are gone."""
+    source, target = active.nodes
+    if not returns:
+        lost = move_keys(source, target, 30)
+        abort(active, target)
+        return lost
+    migrate(active, SLOT, SLOT, target)
+    ok(target, "CLUSTER", "FLUSHSLOT", SLOT)
+    migrate(active, SLOT, SLOT, source)
+    return strings(b"b", range(100))
+
+
 def expect_only_moved_saved(active, standby, lost):
     """Changes to the slots that have stayed are ordinary writes."""
     await_equal(active, standby)
@@ -158,6 +172,21 @@ def short_move():
     ok(source, "SAVE")
     output = run("restore", source, *for_tool([source.file("dump.rdb")]), "--replace", "--yes")
     expect("a warning about a standby", "was a standby" in output, False)
+
+
+def move_after_check():
+    """Keys leave and the slot stays or returns, after the standby's check and before its feed has named its slots."""
+    for returns in False, True:
+        active, standby = pair((2, 0), (1, 0, PLAIN))
+        source = active.nodes[0]
+        with outage(active, standby):
+            ok(source, "CONFIG", "RESETSTAT")
+            link_delay(Cluster([source]), standby, 400)
+        within(60, "the feed has connected", lambda node=source: "cmdstat_cluster|sitefeed" in info(node, "commandstats"))
+        with link_down(active, standby):
+            lost = lose_keys(active, returns)
+        link_delay(active, standby, 1)
+        expect_only_moved_saved(active, standby, lost)
 
 
 def failover_after_abort():
@@ -193,16 +222,9 @@ def later_replica():
     """During an outage, keys leave and the slot stays or returns. A replica that has joined since then takes over."""
     for returns in False, True:
         active, standby = pair((2, 0), (1, 0, PLAIN))
-        (source, target), replica = active.nodes, NODES[3]
+        source, replica = active.nodes[0], NODES[3]
         with outage(active, standby):
-            if returns:
-                lost = strings(b"b", range(100))
-                migrate(active, SLOT, SLOT, target)
-                ok(target, "CLUSTER", "FLUSHSLOT", SLOT)
-                migrate(active, SLOT, SLOT, source)
-            else:
-                lost = move_keys(source, target, 30)
-                abort(active, target)
+            lost = lose_keys(active, returns)
             store(active, {b"other%d" % n: b"new" for n in range(100)})
             boot(replica)
             ok(replica, "CLUSTER", "MEET", source.host, source.port)
@@ -403,5 +425,6 @@ def interruptions():
     expect("the restored keys", len(spare_with(copies(standby)).data()), len(old))
 
 
-run_cases(crashed_importer, aborted_move, short_move, failover_after_abort, restarted_replica, later_replica, forgotten_move,
-          quick_relay, reshards, emptied_after_move, all_values, lost_library, unsaved, shutdown_during_save, interruptions)
+run_cases(crashed_importer, aborted_move, short_move, move_after_check, failover_after_abort, restarted_replica,
+          later_replica, forgotten_move, quick_relay, reshards, emptied_after_move, all_values, lost_library, unsaved,
+          shutdown_during_save, interruptions)
