@@ -281,6 +281,7 @@ static void on_configured(void *arg)
 
 static bool on_will_save(void *arg, const struct config *config)
 {
+    work_dir_name_store();
     return aof_dir_prepare(((struct run *)arg)->machine->node.persistence->aof, config);
 }
 

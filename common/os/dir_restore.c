@@ -28,11 +28,9 @@ void path_absolute(char *to, size_t size, const char *path)
     int len = -1;
     if (path[0] == '/')
         len = snprintf(to, size, "%s", path);
-    else if (!getcwd(directory, sizeof(directory)))
-        len = -1;
-    else if (strcmp(path, ".") == 0)
-        len = snprintf(to, size, "%s", directory);
-    else
+    else if (strcmp(path, ".") == 0 && getcwd(to, size))
+        return;
+    else if (getcwd(directory, sizeof(directory)))
         len = snprintf(to, size, "%s/%s", strcmp(directory, "/") == 0 ? "" : directory, path);
     if (len < 0 || (size_t)len >= size)
         to[0] = '\0';
@@ -78,11 +76,6 @@ static bool is_same_mount(const struct statx *a, const struct statx *b)
            (!has_ids || a->stx_mnt_id == b->stx_mnt_id);
 }
 
-static bool status_read(int fd, struct statx *status)
-{
-    return statx(fd, "", AT_EMPTY_PATH, STATX_MODE | STATX_MNT_ID, status) == 0;
-}
-
 /* Opens the deepest directory of the path that exists, and sets *len to the length of its path. */
 static int ancestor_open(const char *path, size_t *len)
 {
@@ -120,7 +113,8 @@ int dir_restore(const char *path, int former_fd, char error[DIR_RESTORE_ERROR_SI
     struct statx former, found;
     size_t len;
     int fd = ancestor_open(path, &len);
-    if (fd < 0 || !status_read(former_fd, &former) || !status_read(fd, &found)) {
+    if (fd < 0 || statx(former_fd, "", AT_EMPTY_PATH, STATX_MODE | STATX_MNT_ID, &former) != 0 ||
+        statx(fd, "", AT_EMPTY_PATH, STATX_MNT_ID, &found) != 0) {
         snprintf(error, DIR_RESTORE_ERROR_SIZE, "cannot open %.200s: %s", path, strerror(errno));
     } else if (!is_same_mount(&former, &found)) {
         snprintf(error, DIR_RESTORE_ERROR_SIZE,

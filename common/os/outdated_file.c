@@ -62,8 +62,6 @@ void outdated_path_record(struct outdated_path *seen, const char *home, const ch
     bool changed = strcmp(current, seen->current) != 0, renamed = strcmp(current, home) != 0;
     if (home[0] == '\0' || !(changed || seen->unmarked))
         return;
-    if (changed && seen->marks_each_name && seen->current[0] && access(seen->current, F_OK) != 0)
-        (void)marker_write(marker_name(seen->current, BESIDE, marker), current, current);
     strcpy(seen->current, current);
     if (changed && renamed)
         log_warning("The directory %s was renamed to %s, and the node continues there. Before the "
@@ -83,12 +81,12 @@ void outdated_path_record(struct outdated_path *seen, const char *home, const ch
             (void)dir_sync_of(marker);
 }
 
-/* A marker does not count after the directory was renamed back. */
-static bool marker_counts(const char *home, const char *marker, char named[TEXT_SIZE])
+/* Returns true if the marker exists, and the directory that it describes is not at that path. */
+static bool marker_counts(const char *path, const char *marker, char named[TEXT_SIZE])
 {
     struct stat found;
     const char *inode = marker_read(AT_FDCWD, marker, named);
-    return inode && (stat(home, &found) != 0 || found.st_ino != strtoull(inode, NULL, 10));
+    return inode && (stat(path, &found) != 0 || found.st_ino != strtoull(inode, NULL, 10));
 }
 
 /* Tries each part of home with a suffix. Any other neighbour might be a mount that hangs. */
@@ -105,7 +103,8 @@ static bool origin_find(const char *home, char marker[TEXT_SIZE], char current[T
             snprintf(current, TEXT_SIZE, "%.*s%s%s", above, home, entry->d_name, rest);
             found = strncmp(entry->d_name, part, (size_t)(rest - part)) == 0 &&
                     marker_counts(home, marker_name(current, ORIGIN, marker), former) &&
-                    strcmp(former, home) == 0;
+                    strcmp(former, home) == 0 &&
+                    !marker_counts(current, marker, former); /* a copy has the marker too */
         }
         if (parent)
             closedir(parent);
@@ -122,8 +121,8 @@ bool outdated_path_check(const char *home, char error[OUTDATED_FILE_ERROR_SIZE])
         return true;
     snprintf(error, OUTDATED_FILE_ERROR_SIZE,
              "the directory was renamed while the node was running, and the current data is in "
-             "'%.140s'. Configure that name, or rename it back with mv -T. Only if that data is "
-             "lost or unwanted, delete %.160s",
+             "'%.120s'. Configure that name, or free the old path and rename it back. If you have "
+             "copied that data back, or this node must start without it, delete %.160s",
              current, marker);
     return false;
 }

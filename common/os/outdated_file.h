@@ -15,11 +15,10 @@
 
 #define OUTDATED_FILE_ERROR_SIZE 512
 
-/* What outdated_path_record() has seen last. */
+/* What outdated_path_record() has seen last. Initially zero. */
 struct outdated_path {
     char current[PATH_MAX];
-    bool unmarked;        /* the marker could not be written */
-    bool marks_each_name; /* set by the owner if CONFIG REWRITE can store a later name */
+    bool unmarked; /* the marker could not be written */
 };
 
 /* Records that the directory which a start expects at `home` is at `current`, or deletes the marker

@@ -12,7 +12,8 @@
 #include "outdated_file.h"
 
 struct place {
-    char path[PATH_MAX]; /* absolute; empty: unknown */
+    char path[PATH_MAX];   /* absolute; empty: unknown */
+    char stored[PATH_MAX]; /* the same, or the name after a rename that CONFIG REWRITE has stored */
     char rdb[NAME_MAX + 1];
     uint64_t entries; /* counts the changes of the working directory */
 };
@@ -23,16 +24,21 @@ static char obstacle[DIR_RESTORE_ERROR_SIZE]; /* the last one that was logged; u
 static _Atomic(bool) blocked;                 /* w: under the lock, as changes */
 static _Atomic(uint64_t) changes;
 static pthread_mutex_t check_lock = PTHREAD_MUTEX_INITIALIZER;
-static struct outdated_path marked = {.marks_each_name = true}; /* under check_lock */
+static struct outdated_path marked, stored_marked; /* under check_lock */
 static _Atomic(bool) watch_stops;
 
 bool work_dir_enter(const char *path)
 {
+    char former[PATH_MAX], now[PATH_MAX];
     pthread_mutex_lock(&lock);
+    path_absolute(former, sizeof(former), ".");
     bool entered = chdir(path) == 0;
     int error = errno;
     if (entered) {
-        path_absolute(place.path, sizeof(place.path), ".");
+        path_absolute(now, sizeof(now), ".");
+        /* Entering the same directory by its new name must not hide the rename. */
+        if (place.path[0] == '\0' || strcmp(former, now) != 0)
+            strcpy(place.stored, strcpy(place.path, now));
         place.entries++;
         atomic_store_explicit(&blocked, false, memory_order_relaxed);
     }
@@ -45,6 +51,13 @@ void work_dir_rdb_set(const char *name)
 {
     pthread_mutex_lock(&lock);
     snprintf(place.rdb, sizeof(place.rdb), "%s", name);
+    pthread_mutex_unlock(&lock);
+}
+
+void work_dir_name_store(void)
+{
+    pthread_mutex_lock(&lock);
+    path_absolute(place.stored, sizeof(place.stored), ".");
     pthread_mutex_unlock(&lock);
 }
 
@@ -107,8 +120,11 @@ bool work_dir_restore(char error[DIR_RESTORE_ERROR_SIZE])
             blocked_set(!usable, error);
         }
         pthread_mutex_unlock(&lock);
+        const char *now = exists ? current : seen.path;
         if (usable)
-            outdated_path_record(&marked, seen.path, exists ? current : seen.path);
+            outdated_path_record(&marked, seen.path, now);
+        if (usable && strcmp(seen.stored, seen.path) != 0 && strcmp(seen.stored, now) != 0)
+            outdated_path_record(&stored_marked, seen.stored, now);
         if (fd >= 0)
             close(fd);
     }
@@ -118,11 +134,8 @@ bool work_dir_restore(char error[DIR_RESTORE_ERROR_SIZE])
 
 static void *watch_main(void *arg)
 {
-    char error[DIR_RESTORE_ERROR_SIZE];
-    while (!atomic_load_explicit(&watch_stops, memory_order_relaxed)) {
-        (void)work_dir_restore(error);
-        usleep(PATH_CHECK_US);
-    }
+    for (; !atomic_load_explicit(&watch_stops, memory_order_relaxed); usleep(PATH_CHECK_US))
+        (void)work_dir_restore((char[DIR_RESTORE_ERROR_SIZE]){0});
     return NULL;
 }
 

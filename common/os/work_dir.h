@@ -31,6 +31,8 @@ bool work_dir_restore(char error[DIR_RESTORE_ERROR_SIZE]);
 
 /* ---- any thread ---- */
 
+/* Records that CONFIG REWRITE stores the present name, so that a later rename marks it too. */
+void work_dir_name_store(void);
 /* Returns a number that grows when the directory is found lost, and when it is restored. */
 uint64_t work_dir_changes(void);
 bool work_dir_is_lost(void);

@@ -14,15 +14,14 @@
 #include "file_write.h"
 #include "log.h"
 
-#define NAME_SIZE (AOF_NAME_SIZE + 16)
 /* Replies wait for at most this much copying. */
 #define STEP_BYTES ((uint64_t)4 << 20)
 
 /* ---- references ---- */
 
-static const char *name_with(const struct aof *a, const char *suffix, char name[NAME_SIZE])
+const char *aof_name_with(const struct aof *a, const char *suffix, char name[AOF_SUFFIXED_SIZE])
 {
-    snprintf(name, NAME_SIZE, "%s.%.10s", a->name, suffix);
+    snprintf(name, AOF_SUFFIXED_SIZE, "%s.%.10s", a->name, suffix);
     return name;
 }
 
@@ -35,10 +34,10 @@ static bool is_directory(int fd, const char *path)
 /* As aof_moved_to(), for any directory. */
 static bool reference_read(const struct aof *a, int folder_fd, char path[PATH_MAX])
 {
-    char name[NAME_SIZE], text[2 * PATH_MAX] = "", *rest;
-    if (faccessat(folder_fd, name_with(a, "manifest", name), F_OK, 0) == 0)
+    char name[AOF_SUFFIXED_SIZE], text[2 * PATH_MAX] = "", *rest;
+    if (faccessat(folder_fd, aof_name_with(a, "manifest", name), F_OK, 0) == 0)
         return false;
-    int fd = openat(folder_fd, name_with(a, "moved", name), O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+    int fd = openat(folder_fd, aof_name_with(a, "moved", name), O_RDONLY | O_NONBLOCK | O_CLOEXEC);
     if (fd < 0 && errno == ENOENT)
         return false;
     if (fd >= 0) {
@@ -77,8 +76,8 @@ bool aof_leads_to(const struct aof *a, const char *from, const char *to)
 
 void aof_moved_warn_lost(const struct aof *a)
 {
-    char name[NAME_SIZE];
-    if (faccessat(a->folder_fd, name_with(a, "moved", name), F_OK, 0) == 0 &&
+    char name[AOF_SUFFIXED_SIZE];
+    if (faccessat(a->folder_fd, aof_name_with(a, "moved", name), F_OK, 0) == 0 &&
         !aof_moved_to(a, (char[PATH_MAX]){0}))
         log_warning("%s was deleted or renamed while an earlier version was using it. The node "
                     "starts from the RDB file, if there is one, without the later writes",
@@ -87,15 +86,15 @@ void aof_moved_warn_lost(const struct aof *a)
 
 void aof_moved_forget(const struct aof *a)
 {
-    char name[NAME_SIZE];
-    (void)unlinkat(a->folder_fd, name_with(a, "moved", name), 0);
+    char name[AOF_SUFFIXED_SIZE];
+    (void)unlinkat(a->folder_fd, aof_name_with(a, "moved", name), 0);
 }
 
 /* Replaces the reference atomically and durably. Returns false, with errno, on failure. */
 static bool reference_write(const struct aof *a, const char *path)
 {
-    char name[NAME_SIZE], temporary[NAME_SIZE];
-    int fd = openat(a->folder_fd, name_with(a, "moved.tmp", temporary),
+    char name[AOF_SUFFIXED_SIZE], temporary[AOF_SUFFIXED_SIZE];
+    int fd = openat(a->folder_fd, aof_name_with(a, "moved.tmp", temporary),
                     O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC, 0644);
     if (fd < 0)
         return false;
@@ -104,16 +103,16 @@ static bool reference_write(const struct aof *a, const char *path)
     bool good = file_write_all(fd, slice_str(text)) && fsync(fd) == 0;
     close(fd);
     return good &&
-           renameat(a->folder_fd, temporary, a->folder_fd, name_with(a, "moved", name)) == 0 &&
+           renameat(a->folder_fd, temporary, a->folder_fd, aof_name_with(a, "moved", name)) == 0 &&
            aof_directory_sync(a);
 }
 
 /* Replaces the old files with a reference to the new ones. */
 static void origin_retire(const struct aof *a, const char *path)
 {
-    char name[NAME_SIZE];
+    char name[AOF_SUFFIXED_SIZE];
     bool good = reference_write(a, path) &&
-                unlinkat(a->folder_fd, name_with(a, "manifest", name), 0) == 0 &&
+                unlinkat(a->folder_fd, aof_name_with(a, "manifest", name), 0) == 0 &&
                 aof_directory_sync(a);
     if (!good && errno != ENOENT)
         log_warning("Cannot record the move of the append-only file in %s: %s. Run CONFIG REWRITE, "
@@ -137,11 +136,11 @@ void aof_path_set(struct aof *a, const char *path)
 /* Creates the directory with a reference to path. Fails with EEXIST if it has another AOF. */
 static bool reference_create(struct aof *to, const char *folder, const char *path)
 {
-    char name[NAME_SIZE], other[PATH_MAX];
+    char name[AOF_SUFFIXED_SIZE], other[PATH_MAX];
     if ((mkdir(folder, 0755) != 0 && errno != EEXIST) || !dir_sync_of(folder) ||
         (to->folder_fd = dir_open(AT_FDCWD, folder)) < 0)
         return false;
-    bool taken = faccessat(to->folder_fd, name_with(to, "manifest", name), F_OK, 0) == 0 ||
+    bool taken = faccessat(to->folder_fd, aof_name_with(to, "manifest", name), F_OK, 0) == 0 ||
                  (aof_moved_to(to, other) && access(other, F_OK) == 0);
     strcpy(to->path, folder);
     errno = EEXIST;

@@ -13,7 +13,10 @@
 #include "aof.h"
 
 #define AOF_MOVES_MAX 64 /* references that are followed in a row */
+#define AOF_SUFFIXED_SIZE (AOF_NAME_SIZE + 16)
 
+/* Stores <appendfilename>.<suffix> in name, and returns it. */
+const char *aof_name_with(const struct aof *a, const char *suffix, char name[AOF_SUFFIXED_SIZE]);
 /* Before CONFIG REWRITE, on any thread: makes dir refer to the AOF if that is elsewhere, and
  * schedules the move. Returns false, with errno, on failure; EEXIST if dir has another AOF. */
 bool aof_dir_prepare(struct aof *a, const struct config *config);

@@ -15,14 +15,12 @@
 #include "rdb_crc.h"
 #include "work_dir.h"
 
-#define NAME_SIZE (AOF_NAME_SIZE + 16)
-
 _Static_assert(AOF_ERROR_SIZE >= DIR_RESTORE_ERROR_SIZE, "the buffer is passed to dir_restore()");
 
 /* The worst state among some files. */
 struct finding {
     enum path_state state;
-    char name[NAME_SIZE]; /* of the first file in that state */
+    char name[AOF_SUFFIXED_SIZE]; /* of the first file in that state */
 };
 
 static void finding_add(struct finding *f, enum path_state state, const char *name)
@@ -31,12 +29,6 @@ static void finding_add(struct finding *f, enum path_state state, const char *na
         return;
     f->state = state;
     snprintf(f->name, sizeof(f->name), "%s", name);
-}
-
-static const char *name_with(const struct aof *a, const char *suffix, char name[NAME_SIZE])
-{
-    snprintf(name, NAME_SIZE, "%s.%.10s", a->name, suffix);
-    return name;
 }
 
 /* ---- the files in the open directory ---- */
@@ -115,8 +107,8 @@ static enum path_state manifest_check(const struct aof *a, const char *name)
  * error, if the file cannot be opened or another process has locked it. */
 static bool lock_restore(struct aof *a, int folder_fd, char error[AOF_ERROR_SIZE])
 {
-    char name[NAME_SIZE];
-    name_with(a, "lock", name);
+    char name[AOF_SUFFIXED_SIZE];
+    aof_name_with(a, "lock", name);
     if (a->lock_fd >= 0 && path_check(folder_fd, name, a->lock_fd) == PATH_SAME)
         return true;
     int fd = openat(folder_fd, name, O_RDWR | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0644);
@@ -171,14 +163,14 @@ static bool manifest_restore(struct aof *a, const char *name)
 /* Also restores the lock file and the manifest, if nothing else is lost. */
 static struct finding files_check(struct aof *a)
 {
-    char manifest[NAME_SIZE], lock[NAME_SIZE], error[AOF_ERROR_SIZE];
+    char manifest[AOF_SUFFIXED_SIZE], lock[AOF_SUFFIXED_SIZE], error[AOF_ERROR_SIZE];
     struct finding f = {.state = PATH_SAME};
     if (!directory_follow(a))
         finding_add(&f, PATH_MISSING, "the directory");
     data_files_check(a, &f);
-    enum path_state listed = manifest_check(a, name_with(a, "manifest", manifest));
+    enum path_state listed = manifest_check(a, aof_name_with(a, "manifest", manifest));
     if (f.state == PATH_SAME && a->lock_fd >= 0 && !lock_restore(a, a->folder_fd, error))
-        finding_add(&f, PATH_REPLACED, name_with(a, "lock", lock));
+        finding_add(&f, PATH_REPLACED, aof_name_with(a, "lock", lock));
     if (listed == PATH_SAME || (listed == PATH_MISSING && aof_is_restoring(a)))
         return f;
     if (f.state != PATH_SAME || !manifest_restore(a, manifest))
@@ -233,10 +225,10 @@ static void appending_stop(struct aof *a)
 /* Returns true, and sets error, if the open directory has files that have replaced this node's. */
 static bool has_replaced_files(struct aof *a, char error[AOF_ERROR_SIZE])
 {
-    char manifest[NAME_SIZE];
+    char manifest[AOF_SUFFIXED_SIZE];
     struct finding f = {.state = PATH_SAME};
     data_files_check(a, &f);
-    finding_add(&f, manifest_check(a, name_with(a, "manifest", manifest)), manifest);
+    finding_add(&f, manifest_check(a, aof_name_with(a, "manifest", manifest)), manifest);
     if (f.state != PATH_REPLACED)
         return false;
     a->watch.replaced = true;
@@ -248,11 +240,11 @@ static bool has_replaced_files(struct aof *a, char error[AOF_ERROR_SIZE])
 /* Returns true if that directory has an AOF, parts of one, or a reference to another than ours. */
 static bool has_other_aof(const struct aof *a, int folder_fd)
 {
-    char manifest[NAME_SIZE], target[PATH_MAX];
+    char manifest[AOF_SUFFIXED_SIZE], target[PATH_MAX];
     struct aof other = {.folder_fd = folder_fd};
     memcpy(other.name, a->name, sizeof(other.name));
     return aof_has_data(&other, "", (char[AOF_ERROR_SIZE]){0}) ||
-           faccessat(folder_fd, name_with(a, "manifest", manifest), F_OK, 0) == 0 ||
+           faccessat(folder_fd, aof_name_with(a, "manifest", manifest), F_OK, 0) == 0 ||
            (aof_moved_to(&other, target) && strcmp(target, a->path) != 0);
 }
 

@@ -97,6 +97,22 @@ static bool lock(struct nodes_file *f, const char *name, int *fd, char *err)
     return false;
 }
 
+static bool lock_take(struct nodes_file *f, char *err)
+{
+    if (f->lock_fd >= 0 && path_check(f->folder_fd, f->lock_name, f->lock_fd) == PATH_SAME)
+        return true;
+    int fd = openat(f->folder_fd, f->lock_name, O_RDONLY | O_CREAT | O_CLOEXEC, 0644);
+    if (fd < 0)
+        return fail(f, err, "can't open the lock file");
+    if (!lock(f, f->lock_name, &fd, err)) {
+        close_fd(&fd);
+        return false;
+    }
+    close_fd(&f->lock_fd);
+    f->lock_fd = fd;
+    return true;
+}
+
 /* The file itself, if there is one. */
 static bool open_current(struct nodes_file *f, bool locks, char *err)
 {
@@ -135,12 +151,7 @@ static bool checksum_read(int fd, uint64_t *checksum)
 
 static bool open_all(struct nodes_file *f, const char *path, char *err)
 {
-    if (!open_folder(f, path, err))
-        return false;
-    f->lock_fd = openat(f->folder_fd, f->lock_name, O_RDONLY | O_CREAT | O_CLOEXEC, 0644);
-    if (f->lock_fd < 0)
-        return fail(f, err, "can't open the lock file");
-    if (!lock(f, f->lock_name, &f->lock_fd, err) || !open_current(f, true, err))
+    if (!open_folder(f, path, err) || !lock_take(f, err) || !open_current(f, true, err))
         return false;
     if (f->current_fd >= 0)
         (void)checksum_read(f->current_fd, &f->checksum);
@@ -277,22 +288,6 @@ static bool foreign_keep(struct nodes_file *f, char *err)
     return kept;
 }
 
-static bool lock_restore(struct nodes_file *f, char *err)
-{
-    if (path_check(f->folder_fd, f->lock_name, f->lock_fd) == PATH_SAME)
-        return true;
-    int fd = openat(f->folder_fd, f->lock_name, O_RDONLY | O_CREAT | O_CLOEXEC, 0644);
-    if (fd < 0)
-        return fail(f, err, "can't open the lock file");
-    if (!lock(f, f->lock_name, &fd, err)) {
-        close_fd(&fd);
-        return false;
-    }
-    close_fd(&f->lock_fd);
-    f->lock_fd = fd;
-    return true;
-}
-
 /* ---- replacing ---- */
 
 static bool write_tmp(struct nodes_file *f, struct slice text, char *err)
@@ -332,7 +327,7 @@ static bool rename_tmp(struct nodes_file *f, char *err)
 
 static bool replace(struct nodes_file *f, struct slice text, char *err)
 {
-    if (!lock_restore(f, err))
+    if (!lock_take(f, err))
         return false;
     if (!write_tmp(f, text, err) || !foreign_keep(f, err) || !rename_tmp(f, err)) {
         (void)unlinkat(f->folder_fd, f->tmp_name, 0);

@@ -451,6 +451,27 @@ def renamed_and_configured():
         start_finds(b"1", None)
 
 
+def reused_paths():
+    """No marker blocks a name that was never configured, or a directory that CONFIG SET dir has left."""
+    subdirectory_with_key(*AOF)
+    ok(NODE, "CONFIG", "REWRITE")
+    rename("/data/node", "/data/new")
+    rename("/data/new", "/data/node")
+    NODE.stop()
+    shutil.copytree(NODE.file("data/node"), NODE.file("data/new"))
+    NODE.append("slotwire.conf", "dir /data/new")
+    start_finds(b"1", b"1")
+
+    subdirectory_with_key(*PLAIN)
+    NODE.file("data/new").mkdir()
+    time.sleep(1)
+    ok(NODE, "CONFIG", "SET", "dir", "/data/new")
+    remove(NODE, "data/node")
+    time.sleep(1)
+    NODE.file("data/node").mkdir()
+    ok(NODE, "CONFIG", "SET", "dir", "/data/node")
+
+
 def renamed_before_shutdown():
     """A node that stores only nodes.conf also marks the old path."""
     subdirectory_with_key('save ""')
@@ -593,5 +614,6 @@ def unsaved_nodes_conf():
 
 run_cases(deleted, unrestorable, idle, during_rewrite, full_disk, replaced, other_names, next_base, next_obstacle,
           escape, shutdown, reload, left_behind, whole_dir, dir_with_other_rdb, renamed_dir, renamed_aof,
-          renamed_and_repaired, renamed_and_configured, renamed_before_shutdown, renamed_with_absolute_path,
-          renamed_parent, former_dir, markers_of_0_5_0, cluster_files, other_nodes_conf, unsaved_nodes_conf)
+          renamed_and_repaired, renamed_and_configured, reused_paths, renamed_before_shutdown,
+          renamed_with_absolute_path, renamed_parent, former_dir, markers_of_0_5_0, cluster_files, other_nodes_conf,
+          unsaved_nodes_conf)

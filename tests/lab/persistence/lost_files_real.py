@@ -95,6 +95,22 @@ def unmarkable():
     NODE.start()
 
 
+def copied_back():
+    """The marker in the renamed directory outlasts CONFIG SET dir. It does not count in a copy of that directory."""
+    new, backup = NODE.file("data.old"), NODE.file("data.backup")
+    digest = NODE.call("DEBUG", "DIGEST")
+    DIR.rename(new)
+    within(30, "the renamed directory is marked", (new / ".renamed-from").exists)
+    ok(NODE, "CONFIG", "SET", "dir", "%s/" % new)
+    NODE.stop()
+    for copy in DIR, backup:
+        shutil.copytree(new, copy, ignore=shutil.ignore_patterns("s"))
+    expect("the refusal names the original", "'%s'" % new in NODE.refusal(), True)
+    shutil.rmtree(new)
+    NODE.start()
+    expect("the data", NODE.call("DEBUG", "DIGEST"), digest)
+
+
 def escapes():
     """CONFIG SET dir leaves a path that cannot be restored."""
     empty = NODE.file("empty")
@@ -125,6 +141,7 @@ def main():
     renamed(AOF)
     renamed(DIR)
     unmarkable()
+    copied_back()
 
     ok(NODE, "SAVE")
     NODE.lab("pause")
