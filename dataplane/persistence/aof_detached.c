@@ -1,6 +1,7 @@
 #include "aof_detached.h"
 #include "aof_files.h"
 #include "config.h"
+#include "dir_restore.h"
 #include "log.h"
 #include "persistence_worker.h"
 #include "rdb_file_writer.h"
@@ -33,8 +34,11 @@ static void files_close(void *arg, char error[AOF_ERROR_SIZE])
     struct aof *a = node->persistence->aof;
     /* A save that has overtaken this rewrite is newer, but may have preceded the fingerprint. */
     bool overtaken = saves_count(node) != a->detached.saves;
-    if (error[0] == '\0')
-        (void)aof_detach(a, overtaken ? AOF_FINGERPRINT_UNKNOWN : a->detached.fingerprint, error);
+    char home[PATH_MAX];
+    path_absolute(home, sizeof(home), a->folder);
+    if (error[0] == '\0' &&
+        aof_detach(a, overtaken ? AOF_FINGERPRINT_UNKNOWN : a->detached.fingerprint, error))
+        outdated_path_record(&(struct outdated_path){0}, home, home); /* a renamed AOF is older */
     aof_files_close(a);
 }
 

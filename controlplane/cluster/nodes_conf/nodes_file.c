@@ -32,8 +32,7 @@ struct nodes_file {
 
 static bool fail(const struct nodes_file *f, char *err, const char *what)
 {
-    const char *why = strerror(errno);
-    snprintf(err, NODES_FILE_ERROR_SIZE, "%.300s: %s: %s", f->path, what, why);
+    snprintf(err, NODES_FILE_ERROR_SIZE, "%.300s: %s: %s", f->path, what, strerror(errno));
     return false;
 }
 

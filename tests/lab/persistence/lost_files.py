@@ -406,6 +406,20 @@ def renamed_aof():
     start_finds(b"1", b"1")
 
 
+def renamed_and_turned_off():
+    """A rewrite with the AOF off is newer than the renamed directory, so a start must not be sent there."""
+    boot(NODE, *ALWAYS)
+    ok(NODE, "SET", "before", 1)
+    move("/appendonlydir", "/new")
+    within(3, "the old path is marked", NODE.file("appendonlydir.renamed-to").exists)
+    ok(NODE, "CONFIG", "SET", "appendonly", "no")
+    ok(NODE, "SET", "after", 1)
+    NODE.call("BGREWRITEAOF")
+    within(5, "the rewrite ends", lambda: field(NODE, "persistence", "aof_rewrites") == "1")
+    NODE.lab("power_cut")
+    start_finds(b"1", b"1")
+
+
 def renamed_and_repaired():
     """After each of these steps under the running node, an ordinary restart finds all data."""
     for old, steps in (("/data/node", ("rename back", "delete", "CONFIG REWRITE")),
@@ -614,6 +628,6 @@ def unsaved_nodes_conf():
 
 run_cases(deleted, unrestorable, idle, during_rewrite, full_disk, replaced, other_names, next_base, next_obstacle,
           escape, shutdown, reload, left_behind, whole_dir, dir_with_other_rdb, renamed_dir, renamed_aof,
-          renamed_and_repaired, renamed_and_configured, reused_paths, renamed_before_shutdown,
+          renamed_and_turned_off, renamed_and_repaired, renamed_and_configured, reused_paths, renamed_before_shutdown,
           renamed_with_absolute_path, renamed_parent, former_dir, markers_of_0_5_0, cluster_files, other_nodes_conf,
           unsaved_nodes_conf)
