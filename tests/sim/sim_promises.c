@@ -178,8 +178,11 @@ static bool has_settled_majority(const struct sim_promises *p, const struct sim_
 static void majorities_watch(struct sim_promises *p)
 {
     for (unsigned a = 0; a < p->sim->count; a++)
-        for (unsigned b = 0; b < p->sim->count; b++)
+        for (unsigned b = 0; b < p->sim->count; b++) {
+            if (reaches(p->sim, a, b) && p->reached_us[a][b] == 0)
+                p->changed_us = p->sim->now_us;
             since_update(p->sim, &p->reached_us[a][b], reaches(p->sim, a, b));
+        }
     for (unsigned shard = 0; shard < p->sim->options.primaries; shard++) {
         struct sim_shard_watch *w = &p->shards[shard];
         since_update(p->sim, &w->majority_us, has_majority(p, w->owner, SIM_FAULTY_MAX));

@@ -227,6 +227,12 @@ static bool can_ask(const struct cluster *c, const struct cluster_node *n)
     return c->election.forced || n != c->self->primary;
 }
 
+/* A voter that a majority has lost may still answer this candidate. */
+static bool is_lost(const struct cluster *c, const struct cluster_node *n)
+{
+    return node_has(n, BUS_NODE_FAIL) && (n->suspected || node_is_silent(c, n));
+}
+
 static bool owes_vote(const struct cluster *c, const struct cluster_node *n)
 {
     return node_votes(c, n) && n->election.acked_epoch != c->election.epoch;
@@ -242,7 +248,7 @@ static void ask_round(struct cluster *c, bool all)
         /* The request also prolongs the pause of a primary that does not vote. */
         bool due =
             owes_vote(c, n) || (n == c->self->primary && node_has_slots(n) && !node_votes(c, n));
-        if (can_ask(c, n) && (all || (due && !node_has(n, BUS_NODE_FAIL))))
+        if (can_ask(c, n) && (all || (due && !is_lost(c, n))))
             ask(c, n, fail);
     }
     if (fail)
@@ -290,7 +296,7 @@ static unsigned vote_of(const struct cluster *c, const struct cluster_node *n)
         return election_votes_for_self(c) ? VOTE_GIVEN | VOTE_RENEWABLE : 0;
     if (!owes_vote(c, n))
         return VOTE_GIVEN | (!e->forced && election_votes_again(n) ? VOTE_RENEWABLE : 0);
-    if (!can_ask(c, n) || node_has(n, BUS_NODE_FAIL))
+    if (!can_ask(c, n) || is_lost(c, n))
         return 0;
     bool overdue = c->now_us - e->asked_us >= OVERTAKEN_US;
     return n->election.epoch > e->epoch && (!n->election.concurrent || e->forced || overdue)

@@ -91,6 +91,7 @@ static void failed(struct cluster *c, struct cluster_node *n)
     cluster_pfail_set(c, n, false);
     n->flags |= BUS_NODE_FAIL;
     n->fail_us = c->now_us;
+    n->records.fail_ignored_us = 0;
     c->health_want = true;
     c->view_want = CLUSTER_WANT_NOW;
     c->pong_want = CLUSTER_WANT_NOW;
@@ -123,19 +124,31 @@ void cluster_suspect(struct cluster *c, struct cluster_node *n)
     cluster_fail_if_majority(c, n);
 }
 
+static bool has_failed(struct cluster *c, const struct cluster_node *n)
+{
+    uint64_t ignored_us = n->records.fail_ignored_us;
+    if (ignored_us != 0 && c->now_us - ignored_us <= cluster_timeout_us(c) / 2 &&
+        !failure_is_refuted(c, n))
+        return true;
+    if (n->suspected && quorum_suspects(c, n))
+        return true;
+    /* A primary that this node still reaches fails too, or its replicas would never replace it. */
+    bool needs_no_timeout = n->slot_count > 0 || n == c->self->primary || node_is_silent(c, n);
+    return needs_no_timeout && failure_is_proven(c, n);
+}
+
 void cluster_fail_if_majority(struct cluster *c, struct cluster_node *n)
 {
     /* After a stall the TICK decides: what is heard before it is of another time. */
     if (node_has(n, BUS_NODE_FAIL | BUS_NODE_MYSELF) || cluster_stall_pending(c))
         return;
-    /* A primary that this node still reaches fails too, or its replicas would never replace it. */
-    bool needs_no_timeout = n->slot_count > 0 || n == c->self->primary || node_is_silent(c, n);
-    if (!(n->suspected && quorum_suspects(c, n)) && !(needs_no_timeout && failure_is_proven(c, n)))
+    if (!has_failed(c, n))
         return;
+    bool has_counted = n->suspected && quorum_suspects(c, n);
     cluster_log(c, LOG_LEVEL_NOTICE, "Marking node " NODE_FORMAT " as failing (quorum reached).",
                 NODE_ARGS(n));
     failed(c, n);
-    if (n->suspected) {
+    if (has_counted) {
         struct cluster_frame *frame = cluster_build_fail(c, n);
         cluster_broadcast(c, frame);
         cluster_frame_put(frame);
@@ -170,9 +183,11 @@ void cluster_fail_learnt(struct cluster *c, struct cluster_node *n, const struct
         n->election.resigned_us = c->now_us;
     if (node_has(n, BUS_NODE_FAIL | BUS_NODE_MYSELF | BUS_NODE_HANDSHAKE))
         return;
-    /* If the message has overtaken the voters' records, they will set the flag. */
-    if (failure_is_refuted(c, n))
+    /* The message may have overtaken the records, and its quorum may include voters without any. */
+    if (failure_is_refuted(c, n)) {
+        n->records.fail_ignored_us = c->now_us;
         return;
+    }
     cluster_log(c, LOG_LEVEL_NOTICE,
                 "FAIL message received from " NODE_FORMAT " about " NODE_FORMAT, NODE_ARGS(by),
                 NODE_ARGS(n));

@@ -86,7 +86,10 @@ static void own_encode(const struct cluster *c, struct text *out)
         .flags = own_flags(c),
         .suspects = slice_from(suspects.data, suspects.len),
     };
-    node_record_encode(out, &record, shown->primary ? shown->slots : NULL);
+    uint8_t slots[BUS_SLOTS_SIZE] = {0};
+    if (primary)
+        cluster_slots_of(c, primary, slots);
+    node_record_encode(out, &record, shown->primary ? shown->slots : slots);
     out->failed |= suspects.failed;
     free(suspects.data);
 }
@@ -149,13 +152,26 @@ static void retry_extend(struct cluster *c, struct cluster_node *n)
         c->records.retry_us = c->now_us + RETRY_US;
 }
 
+/* Returns true if a voter that this node hears still reaches n. */
+static bool is_attested(const struct cluster *c, const struct cluster_node *n)
+{
+    for (uint32_t i = 0; i < c->node_count; i++) {
+        const struct cluster_node *voter = c->nodes[i];
+        if (voter->data_received_us != 0 && !node_is_silent(c, voter) &&
+            voter_verdict(c, voter, n) == VERDICT_REACHES)
+            return true;
+    }
+    return false;
+}
+
 /* The record of a node that may be dead takes no slot from an owner that claims it, unless its
  * epoch is news, as for UPDATE. An operator may have given the slot away without a greater epoch.
  */
 static void claim_limit(const struct cluster *c, const struct cluster_node *n, uint8_t *slots)
 {
-    bool may_be_dead = node_has(n, BUS_NODE_FAIL) || n->data_received_us == 0;
-    if (!may_be_dead || n->records.has_new_epoch)
+    if (n->records.has_new_epoch)
+        return;
+    if (!node_has(n, BUS_NODE_FAIL) && (n->data_received_us != 0 || is_attested(c, n)))
         return;
     SLOTS_EACH (slot, slots) {
         const struct cluster_node *owner = cluster_slot_node(c, slot);
@@ -265,7 +281,10 @@ void records_tick(struct cluster *c)
     struct records *r = &c->records;
     r->complete = r->complete || has_judged_all(c);
     uint8_t flags = own_flags(c), changed = flags ^ c->self->records.view.flags;
-    if (changed)
+    /* A voter behind a cut link needs the epoch to see that this replica is in no election. */
+    bool has_unheard_epoch = c->self->primary && c->pfail_count > 0 &&
+                             c->current_epoch > c->self->records.view.current_epoch;
+    if (changed || has_unheard_epoch)
         cluster_record_changed(c, changed & NODE_RECORD_RESIGNED);
     if (r->reports_due && c->now_us >= r->reports_us) {
         r->reports_due = false;
@@ -338,7 +357,8 @@ static void record_append(const struct cluster *c, const struct cluster_node *n,
     if (node_has(n, BUS_NODE_PFAIL | BUS_NODE_FAIL) || node_is_silent(c, n) ||
         !node_record_is_current(n))
         SLOTS_EACH (slot, slots) {
-            bus_slot_set(slots, slot, c->slots[slot] == n->handle);
+            const struct cluster_node *owner = cluster_slot_node(c, slot);
+            bus_slot_set(slots, slot, owner && (owner == n || owner == n->primary));
         }
     node_record_encode(out, &n->records.view, slots);
 }

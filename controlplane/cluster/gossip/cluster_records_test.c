@@ -133,6 +133,21 @@ static void a_dead_primary_does_not_regain_its_slots(void **state)
     assert_int_equal(test_net_owner(net, 1, 16383), 0);
 }
 
+/* The operator has given a dead primary's slot to the node with the greatest epoch. */
+static void a_returning_primary_yields_to_a_live_claim(void **state)
+{
+    start(5, 5);
+    test_net_command(net, 1, "bumpepoch");
+    test_net_run(net, 2000);
+    test_net_crash(net, 0);
+    test_net_command(net, 1, "setslot 0 node %s", cluster_self_id(node(1)));
+    test_net_run(net, 2000);
+    cuts[0] = 1u << 1;
+    test_net_restart(net, 0);
+    test_net_run(net, 1500);
+    assert_int_equal(test_net_owner(net, 0, 0), 1);
+}
+
 static void a_refuted_fail_message_is_ignored(void **state)
 {
     start(3, 6);
@@ -142,6 +157,36 @@ static void a_refuted_fail_message_is_ignored(void **state)
     test_net_run(net, 5);
     assert_int_equal(test_net_flags(net, 1, 0) & BUS_NODE_FAIL, 0);
     assert_true(cluster_state_ok(node(1)));
+}
+
+/* Node 3 has no verdict of voter 2, as if that were a Redis node. */
+static void a_fail_message_may_overtake_the_records(void **state)
+{
+    start(3, 6);
+    test_net_run(net, 3000);
+    cuts[0] = 1u << 1;
+    test_net_run(net, 800);
+    entry(3, 2)->records.view.flags = 0;
+    inject(1, 3, cluster_build_fail(node(1), entry(1, 0)));
+    test_net_run(net, 5);
+    assert_int_equal(test_net_flags(net, 3, 0) & BUS_NODE_FAIL, 0);
+    test_net_run(net, 400);
+    assert_int_equal(test_net_flags(net, 3, 0) & BUS_NODE_FAIL, BUS_NODE_FAIL);
+}
+
+/* Node 1 gets no record of the successor, as if that were a Redis node. */
+static void a_demoted_primary_names_the_new_owner(void **state)
+{
+    start(3, 6);
+    cuts[3] = 1u << 1;
+    for (unsigned i = 0; i < 6; i++)
+        node(i)->records.compare_us = UINT64_MAX;
+    assert_string_equal(test_net_command(net, 3, "failover"), "+OK\r\n");
+    for (unsigned ms = 0; ms < 300; ms++) {
+        test_net_run(net, 1);
+        assert_true(cluster_state_ok(node(1)));
+    }
+    assert_int_equal(test_net_owner(net, 1, 0), 3);
 }
 
 /* The flags are planted, as a Redis majority's FAIL would set them. */
@@ -225,6 +270,24 @@ static void a_successor_deletes_the_keys_of_a_slot_that_its_primary_lost(void **
     }
 }
 
+/* The slot returns key by key while the replica has only its replication link to the primary. */
+static void keys_of_a_later_import_survive_a_promotion(void **state)
+{
+    start(3, 6);
+    test_net_keys(net, 3, 0, 5);
+    cuts[0] = 1u << 3;
+    test_net_command(net, 1, "setslot 0 importing %s", cluster_slot_owner(node(1), 0));
+    test_net_command(net, 1, "setslot 0 node %s", cluster_self_id(node(1)));
+    test_net_run(net, 1000);
+    test_net_keys(net, 3, 0, 0);
+    test_net_run(net, 1000);
+    test_net_keys(net, 3, 0, 5);
+    test_net_crash(net, 0);
+    test_net_run(net, 4000);
+    assert_true(cluster_is_primary(node(3)));
+    assert_int_equal(test_net_deleted(net), 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -234,7 +297,11 @@ int main(void)
         cmocka_unit_test_teardown(news_travels_along_a_chain, end),
         cmocka_unit_test_teardown(versions_rise_although_the_clock_has_gone_back, end),
         cmocka_unit_test_teardown(a_dead_primary_does_not_regain_its_slots, end),
+        cmocka_unit_test_teardown(a_returning_primary_yields_to_a_live_claim, end),
+        cmocka_unit_test_teardown(keys_of_a_later_import_survive_a_promotion, end),
         cmocka_unit_test_teardown(a_refuted_fail_message_is_ignored, end),
+        cmocka_unit_test_teardown(a_fail_message_may_overtake_the_records, end),
+        cmocka_unit_test_teardown(a_demoted_primary_names_the_new_owner, end),
         cmocka_unit_test_teardown(a_voter_that_hears_the_primary_denies, end),
         cmocka_unit_test_teardown(voters_in_a_minority_vouch_for_each_other, end),
         cmocka_unit_test_teardown(an_open_vote_prevents_a_vouch, end),

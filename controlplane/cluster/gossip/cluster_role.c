@@ -2,6 +2,7 @@
  * role. */
 #include <string.h>
 #include "cluster_gossip.h"
+#include "slot_handover.h"
 #include "sync_ownership.h"
 
 /* Two links and any number of relays carry a node's news, with no order between them. Old news
@@ -126,6 +127,7 @@ static void ring_break(struct cluster *c)
 
 void cluster_role_tick(struct cluster *c)
 {
+    handover_deletions_expire(c);
     chain_shorten(c);
     const struct cluster_node *primary = c->self->primary;
     if (!primary || !primary->primary)

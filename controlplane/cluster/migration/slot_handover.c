@@ -511,6 +511,27 @@ static void role_follow(struct cluster *c)
     }
 }
 
+static bool awaits_deletion(const struct cluster *c, unsigned slot)
+{
+    for (const struct handover *h = c->handovers.list; h; h = h->next)
+        if (h->record.state == HANDOVER_RELEASED && bus_slot_get(h->record.slots, slot))
+            return true;
+    return bus_slot_get(c->lost, slot);
+}
+
+void handover_deletions_expire(struct cluster *c)
+{
+    const struct cluster_node *primary = c->self->primary;
+    bool only_replicates = primary && node_is_silent(c, primary) && c->replication.link_up;
+    if (!only_replicates || (!c->handovers.list && c->lost_count == 0))
+        return;
+    uint8_t empty[BUS_SLOTS_SIZE] = {0};
+    for (unsigned slot = 0; slot < SLOTS; slot++)
+        if (awaits_deletion(c, slot) && c->env.slot_key_count(c->env.ctx, slot) == 0)
+            bus_slot_set(empty, slot, true);
+    handover_keep(c, empty);
+}
+
 void handover_advance(struct cluster *c)
 {
     role_follow(c);

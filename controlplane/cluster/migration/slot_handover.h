@@ -48,6 +48,9 @@ bool handover_in_doubt(const struct cluster *c);
 bool handover_named(const struct cluster *c, const char *name);
 /* The slots are about to be imported: cancels pending deletions of their keys. */
 void handover_keep(struct cluster *c, const uint8_t *slots);
+/* A replica that replicates but cannot hear its primary's bus gets no new records. This cancels its
+ * deletions for slots that have become empty, because any later keys belong to a new import. */
+void handover_deletions_expire(struct cluster *c);
 /* Returns true if a claim for a slot of this shard must be ignored. */
 bool handover_defends(struct cluster *c, const struct cluster_node *claimant, uint64_t epoch,
                       unsigned slot);

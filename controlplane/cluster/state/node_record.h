@@ -22,7 +22,7 @@ struct node_record {
     uint64_t version;                     /* not 0, and below BUS_RECORD_VERSION_LIMIT */
     uint64_t current_epoch, config_epoch; /* as in a header */
     uint8_t flags;                        /* enum node_record_flags */
-    struct slice ranges;                  /* a primary's slots */
+    struct slice ranges;                  /* its slots; for a replica, its primary's */
     struct slice suspects;                /* a voter's: node IDs in ascending order */
     struct slice encoded;                 /* the whole record */
 };

@@ -11,6 +11,7 @@ struct records_peer {
     bool relayed_slots;      /* its first slots came from a record */
     bool has_new_epoch;      /* the record raised the config epoch that this node knew */
     bool is_accused;         /* a record has listed it since the last review */
+    uint64_t fail_ignored_us; /* when a FAIL message about it was last refuted; 0: none counts */
     uint64_t retry_until_us; /* a relayed record is applied again until then */
     /* The two digests of the last exchange that this node has started with it, and when. */
     uint64_t compared, compared_us;
