@@ -8,7 +8,6 @@
 #include "name_lookup.h"
 
 #define REPLICATE_OPTIONS_SINCE "0.5"
-#define INTERNAL_ADDRESSES_SINCE "0.6"
 #define QUERIES_MAX 128 /* threads, and so connections, at a time */
 #define LOOKUP_POLL_MS 5
 #define COMMAND_SIZE ((DOMAIN_WITNESSES_MAX + 1) * NODE_ID_SIZE) /* for CLUSTER VOTERS SET */
@@ -319,10 +318,21 @@ void roster_work_reset(struct roster *r)
         memset(e->furthest, 0, sizeof(e->furthest));
 }
 
-static bool may_be_behind_nat(const struct member *m)
+/* Valkey and earlier builds report no internal addresses, so only a probe shows that theirs is for
+ * clients. It may have to time out, so one failure counts for the whole roster. */
+static bool may_be_behind_nat(struct roster *r, const struct roster_entry *e)
 {
-    return member_has(m, "cluster_internal_addresses") ||
-           strverscmp(member_field(m, "slotwire_version"), INTERNAL_ADDRESSES_SINCE) < 0;
+    const struct listed_node *self = entry_self(e);
+    const struct tool_client *given = &e->member->client;
+    if (r->is_behind_nat || member_has(e->member, "cluster_internal_addresses"))
+        return true;
+    if (!self->ip[0] || (self->port == given->port && strcmp(self->ip, given->host) == 0))
+        return false;
+    struct tool_client announced = {.options = given->options, .tls = given->tls};
+    client_address_set(&announced, self->ip, self->port);
+    memcpy(announced.certificate_name, self->hostname, NODE_HOST_SIZE);
+    r->is_behind_nat = !survey_probe(&announced, self->id);
+    return r->is_behind_nat;
 }
 
 void roster_read(struct roster *r, SSL_CTX *tls, struct text *problems)
@@ -341,7 +351,7 @@ void roster_read(struct roster *r, SSL_CTX *tls, struct text *problems)
     LISTED_EACH (r, e) {
         const struct tool_client *c = &e->member->client;
         e->presence = presence_of(r, e);
-        e->member->self = answers(e) && may_be_behind_nat(e->member) ? entry_self(e) : NULL;
+        e->member->self = answers(e) && may_be_behind_nat(r, e) ? entry_self(e) : NULL;
         r->work_advances |= work_advances(e);
         if (e->presence == PRESENCE_SILENT)
             text_printf(problems, "%s.\n", c->error);

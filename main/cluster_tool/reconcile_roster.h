@@ -47,6 +47,7 @@ struct roster {
     struct roster_entry *reference; /* its view is the cluster's; NULL if all are new or silent */
     bool lacks_permission;          /* for a command that a dry run has foreseen */
     bool work_advances; /* a resync, load or migration has got further than any earlier attempt */
+    bool is_behind_nat; /* a node has not answered at the address that it announces */
 };
 
 #define LISTED_EACH(r, e) \

@@ -21,14 +21,15 @@ def background(function, *arguments):
     threading.Thread(target=quietly, daemon=True).start()
 
 
-def forward(source, target):
+def forward(source, target, hidden=b""):
     with source, target:
         while data := source.recv(65536):
-            target.sendall(data)
+            target.sendall(data.replace(hidden, b"x" * len(hidden)))
 
 
-def balancer(nodes):
-    """Returns an address that passes each connection to the next of the nodes, as a Kubernetes Service does."""
+def balancer(nodes, hidden=b""):
+    """Returns an address that passes each connection to the next of the nodes, as a Kubernetes Service does.
+    It overwrites the text `hidden` in the replies."""
     listener, port = socket.socket(), next(ports)
     listener.bind((HOST, port))
     listener.listen()
@@ -38,7 +39,7 @@ def balancer(nodes):
             client, server = listener.accept()[0], socket.socket()
             server.connect((node.host, node.port))
             background(forward, client, server)
-            background(forward, server, client)
+            background(forward, server, client, hidden)
 
     background(serve)
     return "%s:%d" % (HOST, port)
@@ -111,6 +112,15 @@ def behind_nat():
     run("drain", nodes[0], "--node", nodes[1], shows=["can be stopped"])
 
 
+def earlier_build_behind_nat():
+    """It has this version, but reports no internal addresses, so the listed ones must do."""
+    cluster, = clusters((3, 0))
+    for node in cluster.nodes:
+        announce_client(cluster, node, "port", 1, node.host + ":1")
+    addresses = [balancer([node], hidden=b"cluster_internal_addresses") for node in cluster.nodes]
+    run("reconcile", *addresses, "--replicas", 0, "--yes", "--wait", 3, shows=["matches the list"], timeout=())
+
+
 def outside_nat():
     """A tool that is given an address for clients uses those of the other nodes too."""
     cluster, = clusters((3, 0))
@@ -138,4 +148,5 @@ def list_from_windows():
     run("reconcile", first, "", "--replicas", 0, "--prune", "--yes", code=2, shows=["Invalid address"])
 
 
-run_cases(service, forwarded_port, address_of_another_member, behind_nat, outside_nat, out_of_reach, list_from_windows)
+run_cases(service, forwarded_port, address_of_another_member, behind_nat, earlier_build_behind_nat, outside_nat,
+          out_of_reach, list_from_windows)
