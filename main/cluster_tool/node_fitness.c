@@ -37,10 +37,18 @@ static bool is_far_above(uint64_t bytes, uint64_t usual)
     return bytes > usual + usual / COPY_VARIATION_PART;
 }
 
-bool profile_has_overflowed(const struct node_profile *p)
+static bool is_full(const struct node_profile *p)
 {
-    return p->eviction != EVICTS_NOTHING && p->maxmemory > 0 &&
-           is_far_above(p->used_bytes, p->maxmemory);
+    return p->maxmemory > 0 && !is_far_above(p->maxmemory, p->used_bytes);
+}
+
+bool profile_has_overflowed(const struct node_profile *p, const struct node_profile *source)
+{
+    if (p->eviction == EVICTS_NOTHING || p->maxmemory == 0)
+        return false;
+    bool is_like_source = !source || (is_full(source) && source->eviction >= p->eviction);
+    return is_like_source ? is_far_above(p->used_bytes, p->maxmemory)
+                          : p->used_bytes > p->maxmemory;
 }
 
 /* A replica's own copy is larger than its primary's if it has other encodings or another server. */

@@ -65,8 +65,9 @@ struct candidacy {
 };
 
 const char *setting_name(enum setting setting);
-/* Returns true if the node would evict more than a full cache does, once it accepts writes. */
-bool profile_has_overflowed(const struct node_profile *p);
+/* Returns true if a standby's primary would evict its data once it is active. It may be somewhat
+ * above its limit if `source`, a primary that it replaces, is a full cache too or is NULL. */
+bool profile_has_overflowed(const struct node_profile *p, const struct node_profile *source);
 /* Returns the first reason why the node is unfit, or FAULT_NONE. */
 enum fault fitness_fault(const struct candidacy *c);
 /* Appends the cause and the remedy for an unfit node, without a final period. */

@@ -108,27 +108,42 @@ static bool earlier_version_is_fit(struct member *m)
            TOOL_FAIL("%s cannot accept writes, because its last snapshot has failed", c->name);
 }
 
-bool site_verify_memory(struct site *s)
+/* The shards of two sites need not correspond, so any primary of the source may excuse the node. */
+static bool has_overflowed(const struct node_profile *p, struct survey *source)
+{
+    const struct node_profile unlimited = {0};
+    bool overflows = profile_has_overflowed(p, source ? &unlimited : NULL);
+    for (unsigned i = 0; source && overflows && i < source->list.count; i++) {
+        struct member *m = &source->members[i];
+        if (m->usable && refresh_briefly(m)) {
+            profile_memory_read(m);
+            overflows = profile_has_overflowed(p, &m->profile);
+        }
+        client_close(&m->client);
+    }
+    return overflows;
+}
+
+bool site_verify_memory(struct survey *s, struct survey *source)
 {
     bool fits = true;
-    for (struct member *m = s->survey->members; m < s->survey->members + s->survey->list.count;
-         m++) {
+    for (struct member *m = s->members; m < s->members + s->list.count; m++) {
         char used[TEXT_SIZE_ROOM], limit[TEXT_SIZE_ROOM];
-        if (!m->usable)
+        profile_memory_read(m);
+        if (!m->usable || s->options->allow_eviction || !has_overflowed(&m->profile, source))
             continue;
-        profile_read(m);
-        if (!profile_has_overflowed(&m->profile))
-            continue;
+        bool is_waivable = s->options->command == COMMAND_SWITCHOVER;
         tool_print("%s has %s of data, which exceeds its maxmemory of %s, so it evicts keys once "
-                   "its site is active. Raise its maxmemory.",
+                   "its site is active. Raise its maxmemory%s.",
                    m->client.name, text_size(used, m->profile.used_bytes),
-                   text_size(limit, m->profile.maxmemory));
+                   text_size(limit, m->profile.maxmemory),
+                   is_waivable ? ", or pass --allow-eviction" : "");
         fits = false;
     }
     return fits;
 }
 
-bool site_verify_takeover(struct site *s)
+bool site_verify_takeover(struct site *s, struct survey *source)
 {
     bool fit = site_check(s, "") != CHECK_FAILED || TOOL_FAIL("%s", contact(s)->client.error);
     for (unsigned i = 0; i < s->survey->list.count; i++) {
@@ -143,7 +158,7 @@ bool site_verify_takeover(struct site *s)
         }
         client_close(&m->client);
     }
-    fit &= site_verify_memory(s);
+    fit &= site_verify_memory(s->survey, source);
     (void)site_refresh(s);
     return fit;
 }

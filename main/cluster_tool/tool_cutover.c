@@ -3,9 +3,10 @@
 #include <openssl/ssl.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include "site_verify.h"
 
 #define FENCE 1000000 /* added to min-replicas-to-write */
-#define POLL_MS 10
+#define FENCED_POLL_MS 10
 
 struct cutover {
     struct survey *standby;
@@ -158,7 +159,7 @@ static unsigned slot_behind(const struct cutover *x, unsigned index, const char 
 
 static bool may_wait(uint64_t deadline_ms)
 {
-    tool_sleep_ms(POLL_MS);
+    tool_sleep_ms(FENCED_POLL_MS);
     return tool_now_ms() < deadline_ms && !tool_interrupted();
 }
 
@@ -236,7 +237,7 @@ static enum tool_outcome cutover_run(struct cutover *x, struct tool_options *sou
         o->yes || o->dry_run, "Stop all writes to the source, and promote the standby?", "switch");
     if (consent != TOOL_DONE)
         return consent;
-    if (!catch_up(x))
+    if (!catch_up(x) || !site_verify_memory(x->standby, &x->source))
         return TOOL_FAILED;
     tool_print("The standby is current.");
     if (o->dry_run)

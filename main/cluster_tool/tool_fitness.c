@@ -25,7 +25,7 @@ static void settings_read(struct member *m)
     client_close(&m->client);
 }
 
-void profile_read(struct member *m)
+void profile_memory_read(struct member *m)
 {
     uint64_t used = member_number(m, "used_memory");
     uint64_t not_counted = member_number(m, "mem_not_counted_for_evict");
@@ -37,6 +37,11 @@ void profile_read(struct member *m)
         m->profile.eviction = EVICTS_VOLATILE_KEYS;
     if (strstr(policy, "allkeys"))
         m->profile.eviction = EVICTS_ALL_KEYS;
+}
+
+void profile_read(struct member *m)
+{
+    profile_memory_read(m);
     if (m->report.len > 0)
         settings_read(m);
 }

@@ -9,7 +9,9 @@ static inline struct waivers waivers_of(const struct tool_options *o)
     return (struct waivers){o->allow_eviction, o->allow_mismatch};
 }
 
-/* Fills the member's profile from its report and its directives, and clears earlier findings. */
+/* Fills the member's profile from its report, and clears earlier findings. */
+void profile_memory_read(struct member *m);
+/* Also reads its directives. */
 void profile_read(struct member *m);
 /* Does that for each member that has a report, and then searches for nodes that share an ID. */
 void profiles_read(struct survey *s, struct text *problems);

@@ -125,7 +125,7 @@ static const char options_help[] =
     "  --wait SECONDS        How long to wait for the promotion (default 60).\n"
     "\n"
     "create, reconcile, drain, rebalance and reshard refuse a node that is unfit:\n"
-    "  --allow-eviction      Accept one that would have to evict keys.\n"
+    "  --allow-eviction      Accept one that would have to evict keys. Also for switchover.\n"
     "  --allow-mismatch      Accept one whose configuration differs.\n"
     "\n"
     "Common options:\n"
@@ -368,7 +368,9 @@ static const char *commands_of(int id)
 {
     if (id < OPT_BY || id >= OPT_DRY_RUN)
         return NULL;
-    if (id >= OPT_ALLOW_EVICTION)
+    if (id == OPT_ALLOW_EVICTION)
+        return "create, reconcile, drain, rebalance and reshard, and of switchover";
+    if (id == OPT_ALLOW_MISMATCH)
         return "create, reconcile, drain, rebalance and reshard";
     if (id >= OPT_PRUNE)
         return "reconcile";

@@ -255,9 +255,9 @@ static enum tool_outcome promote(struct site *s)
         enum site_checked checked = site_check(s, words);
         if (checked == CHECK_FAILED)
             return site_order_failed(s);
-        return checked == CHECK_PASSED && site_verify_takeover(s) ? TOOL_DONE : TOOL_AT_RISK;
+        return checked == CHECK_PASSED && site_verify_takeover(s, NULL) ? TOOL_DONE : TOOL_AT_RISK;
     }
-    (void)site_verify_memory(s); /* a partial copy may be better than no service */
+    (void)site_verify_memory(s->survey, NULL); /* a partial copy may be better than no service */
     if (!site_may_proceed(s, "Make this site writable with that data?", &outcome))
         return outcome;
     const redisReply *reply = site_order(s, REDIS_REPLY_INTEGER, words);

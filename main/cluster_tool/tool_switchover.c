@@ -45,7 +45,7 @@ static enum tool_outcome from_redis(struct site *standby, struct source *source)
     const struct tool_options *o = standby->survey->options;
     if (!source_locate(source, standby))
         return TOOL_FAILED;
-    if (!o->abort && !site_verify_takeover(standby)) {
+    if (!o->abort && !site_verify_takeover(standby, NULL)) {
         tool_error(
             "This run has not fenced the source. --abort removes the fence of an earlier one");
         return TOOL_FAILED;
@@ -90,7 +90,7 @@ static bool demotion_prepare(struct site *source, struct site *standby, struct t
                          has_role(source, "demoted") ? "Another switchover is in progress" : error);
     if (checked == CHECK_UNKNOWN && !site_await_current(standby, site_deadline_ms(standby)))
         return TOOL_FAIL("The standby is not current");
-    if (!site_verify_takeover(standby))
+    if (!site_verify_takeover(standby, source->survey))
         return false;
     /* An abort then also stops a command that still waits in the socket of a stalled node. */
     if (checked == CHECK_PASSED)

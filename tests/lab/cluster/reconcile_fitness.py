@@ -6,8 +6,10 @@ from tests.lib.cluster import expect, key_slot, ok, within
 from tests.lib.cluster_cli import AT_RISK, run
 from tests.lib.reconciling import (FAILED, Run, created, eventually, expect_cluster, fresh, reconcile, refusal, shards_of,
                                    watching)
+from tests.lib.resp import Client
 from tests.lib.sites import DURABLE, NODES, is_primary, run_cases
 from tests.lib.standby import Cluster, await_equal, clusters
+from tests.lib.stock import info
 
 CACHE = "maxmemory-policy allkeys-lru"
 LIBRARY = "#!lua name=own\nredis.register_function('one', function() return 1 end)"
@@ -112,6 +114,25 @@ def small_standby():
         run("switchover", node, option, code=FAILED, shows=["exceeds its maxmemory"])
     expect("the keys", (node.call("DBSIZE"), active.nodes[0].call("DBSIZE")), (3000, 3000))
     run("promote", node, "--detach", "--yes", shows=["exceeds its maxmemory"])
+
+
+def nearly_large_enough_standby():
+    """A standby follows somewhat beyond its limit, which only a full source excuses."""
+    active, standby = clusters((1, 0), (1, 0))
+    (source,), (node,) = active.nodes, standby.nodes
+    fill(active.nodes, "key", 5000)
+    run("follow", node, "--source", source, "--yes")
+    await_equal(active, standby)
+    time.sleep(1)
+    memory = info(node, "memory")
+    limit = (int(memory["used_memory"]) - int(memory["mem_not_counted_for_evict"])) * 97 // 100
+    ok(node, "CONFIG", "SET", "maxmemory", limit, "maxmemory-policy", "allkeys-lru")
+    for option in "--dry-run", "--yes":
+        run("switchover", node, option, code=FAILED, shows=["exceeds its maxmemory"])
+    expect("the keys", (node.call("DBSIZE"), source.call("DBSIZE")), (5000, 5000))
+    run("switchover", node, "--dry-run", "--allow-eviction")
+    ok(source, "CONFIG", "SET", "maxmemory", limit, "maxmemory-policy", "allkeys-lru")
+    run("switchover", node, "--yes")
 
 
 def unfit_successor():
@@ -227,4 +248,4 @@ def copied_directory():
 run_cases(unfit_replacements, without_masterauth, asynchronous_newcomer, newcomer_with_a_library, unfit_successor,
           full_cache_fails_over, keys_in_few_slots, small_replica_of_the_receiver, large_keys, unfit_new_shard,
           unfit_at_creation, watcher_reports_once, copied_directory, library_of_any_shard, small_standby,
-          small_replica_is_pruned)
+          small_replica_is_pruned, nearly_large_enough_standby)
