@@ -64,10 +64,13 @@ bool twin_report(const struct member *a, const struct member *b, struct text *pr
     return true;
 }
 
-/* Marks the member whose ID another process has at this address. */
+/* Marks the member whose ID another process has at this address. Any replica may announce any
+ * address, so the probe sends no credentials. alternating_report() covers a node that needs them.
+ */
 static void twin_probe(struct survey *s, const char *host, unsigned port, struct text *problems)
 {
     struct tool_options brief = survey_brief_options(s->options);
+    brief.user = brief.password = NULL;
     struct member other = {.client = {.options = &brief, .tls = s->tls}};
     struct node_list view;
     client_address_set(&other.client, host, port);

@@ -135,6 +135,19 @@ def nearly_large_enough_standby():
     run("switchover", node, "--yes")
 
 
+def foreign_replica():
+    """A replica that is no member announces an address, which must not get the tool's password."""
+    members = created(2, "ab", "user admin on >secret +@all ~*", replicas=0)
+    outsider, = fresh(NODES[2:3], "c")
+    replica = Client(members[0].host)
+    ok(replica, "REPLCONF", "ip-address", outsider.host, "listening-port", outsider.port)
+    replica.send("PSYNC", "?", -1)
+    within(30, "the primary lists it", lambda: outsider.host in info(members[0], "replication").get("slave0", ""))
+    sent = reconcile(members, "--user", "admin", "--pass", "secret", replicas=0).process.commands()
+    words = {command.split()[0] for address, command in sent if address == outsider.host}
+    expect("the commands that the address has received", words, {"INFO", "CLUSTER"})
+
+
 def unfit_successor():
     """The replica has become unfit after it joined."""
     for directives, cause in (("maxmemory", "1mb"), "exceed its maxmemory"), (("appendonly", "no"), "appendonly no"):
@@ -248,4 +261,4 @@ def copied_directory():
 run_cases(unfit_replacements, without_masterauth, asynchronous_newcomer, newcomer_with_a_library, unfit_successor,
           full_cache_fails_over, keys_in_few_slots, small_replica_of_the_receiver, large_keys, unfit_new_shard,
           unfit_at_creation, watcher_reports_once, copied_directory, library_of_any_shard, small_standby,
-          small_replica_is_pruned, nearly_large_enough_standby)
+          small_replica_is_pruned, nearly_large_enough_standby, foreign_replica)
