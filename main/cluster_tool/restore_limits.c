@@ -178,9 +178,12 @@ static bool memory_fits(const struct survey *s, unsigned index, struct restore_n
                          "--force to risk an incomplete restore",
                          m->client.name, text_size(needed, least), name,
                          text_size(available, limit));
+    bool evicts =
+        member_number(m, "maxmemory") > 0 && !member_shows(m, "maxmemory_policy", "noeviction");
     if (most > limit)
-        tool_print("Warning: %s may need up to %s, but its %s is %s.", m->client.name,
-                   text_size(needed, most), name, text_size(available, limit));
+        tool_print("Warning: %s may need up to %s, but its %s is %s.%s", m->client.name,
+                   text_size(needed, most), name, text_size(available, limit),
+                   evicts ? " It would then evict keys, including any that the files lack." : "");
     return true;
 }
 

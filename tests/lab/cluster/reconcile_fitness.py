@@ -148,6 +148,13 @@ def foreign_replica():
     expect("the commands that the address has received", words, {"INFO", "CLUSTER"})
 
 
+def restore_into_a_cache():
+    node, = members = created(1, "a", CACHE, "maxmemory 5mb", replicas=0)
+    fill(members, "key", 3000)
+    run("backup", node, "/cache")
+    run("restore", node, "/cache", "--replace", "--dry-run", shows=["would then evict keys"])
+
+
 def unfit_successor():
     """The replica has become unfit after it joined."""
     for directives, cause in (("maxmemory", "1mb"), "exceed its maxmemory"), (("appendonly", "no"), "appendonly no"):
@@ -261,4 +268,4 @@ def copied_directory():
 run_cases(unfit_replacements, without_masterauth, asynchronous_newcomer, newcomer_with_a_library, unfit_successor,
           full_cache_fails_over, keys_in_few_slots, small_replica_of_the_receiver, large_keys, unfit_new_shard,
           unfit_at_creation, watcher_reports_once, copied_directory, library_of_any_shard, small_standby,
-          small_replica_is_pruned, nearly_large_enough_standby, foreign_replica)
+          small_replica_is_pruned, nearly_large_enough_standby, foreign_replica, restore_into_a_cache)
