@@ -49,7 +49,7 @@ enum voter_verdict voter_verdict(const struct cluster *c, const struct cluster_n
 void cluster_record_changed(struct cluster *c, bool urgent)
 {
     struct records *r = &c->records;
-    if (r->version + 1 < BUS_RECORD_VERSION_LIMIT)
+    if (r->version < RECORD_VERSION_SPENT)
         r->version++;
     r->outdated = true;
     r->urgent |= urgent;

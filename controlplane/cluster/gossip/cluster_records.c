@@ -229,7 +229,8 @@ static void record_take(struct cluster *c, const struct node_record *record)
     struct cluster_node *n = cluster_member_find(c, record->id);
     if (n == c->self)
         own_version_heard(c, record->version);
-    if (!n || n == c->self || record->version <= n->records.view.version)
+    if (!n || n == c->self || record->version <= n->records.view.version ||
+        record->version == RECORD_VERSION_SPENT)
         return;
     if (version_suffices(c, n, record->version))
         return;
@@ -358,7 +359,8 @@ static void record_append(const struct cluster *c, const struct cluster_node *n,
         !node_record_is_current(n))
         SLOTS_EACH (slot, slots) {
             const struct cluster_node *owner = cluster_slot_node(c, slot);
-            bus_slot_set(slots, slot, owner && (owner == n || owner == n->primary));
+            bus_slot_set(slots, slot,
+                         owner && owner == (n->records.view.primary_id ? n->primary : n));
         }
     node_record_encode(out, &n->records.view, slots);
 }

@@ -111,6 +111,16 @@ static void versions_rise_although_the_clock_has_gone_back(void **state)
     assert_true(entry(2, 3)->records.view.version > before);
 }
 
+static void a_voter_with_a_spent_version_still_reports(void **state)
+{
+    start(3, 6);
+    node(2)->records.version = RECORD_VERSION_SPENT - 1;
+    cluster_record_changed(node(2), true);
+    test_net_run(net, 500);
+    test_net_crash(net, 0);
+    assert_in_range(test_net_until(net, 1500, writes_again), 900, 1500);
+}
+
 /* The operator has given a dead primary's slot to a node with a smaller epoch, which restarts. */
 static void a_dead_primary_does_not_regain_its_slots(void **state)
 {
@@ -278,9 +288,9 @@ static void keys_of_a_later_import_survive_a_promotion(void **state)
     cuts[0] = 1u << 3;
     test_net_command(net, 1, "setslot 0 importing %s", cluster_slot_owner(node(1), 0));
     test_net_command(net, 1, "setslot 0 node %s", cluster_self_id(node(1)));
-    test_net_run(net, 1000);
+    test_net_run(net, 300);
     test_net_keys(net, 3, 0, 0);
-    test_net_run(net, 1000);
+    test_net_run(net, 150);
     test_net_keys(net, 3, 0, 5);
     test_net_crash(net, 0);
     test_net_run(net, 4000);
@@ -296,6 +306,7 @@ int main(void)
         cmocka_unit_test_teardown(digests_that_never_agree_cause_little_traffic, end),
         cmocka_unit_test_teardown(news_travels_along_a_chain, end),
         cmocka_unit_test_teardown(versions_rise_although_the_clock_has_gone_back, end),
+        cmocka_unit_test_teardown(a_voter_with_a_spent_version_still_reports, end),
         cmocka_unit_test_teardown(a_dead_primary_does_not_regain_its_slots, end),
         cmocka_unit_test_teardown(a_returning_primary_yields_to_a_live_claim, end),
         cmocka_unit_test_teardown(keys_of_a_later_import_survive_a_promotion, end),

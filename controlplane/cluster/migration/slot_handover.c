@@ -522,7 +522,10 @@ static bool awaits_deletion(const struct cluster *c, unsigned slot)
 void handover_deletions_expire(struct cluster *c)
 {
     const struct cluster_node *primary = c->self->primary;
-    bool only_replicates = primary && node_is_silent(c, primary) && c->replication.link_up;
+    /* A primary that has records repeats them every LOOK_US, and an import waits longer for this
+     * replica than that. Expiring too early only leaves stray keys. */
+    bool only_replicates =
+        primary && c->now_us - primary->data_received_us > 3 * LOOK_US && c->replication.link_up;
     if (!only_replicates || (!c->handovers.list && c->lost_count == 0))
         return;
     uint8_t empty[BUS_SLOTS_SIZE] = {0};

@@ -16,6 +16,10 @@ enum node_record_flags {
     NODE_RECORD_IN_DOUBT = 1 << 5,  /* a primary with slots that may have been replaced */
 };
 
+/* Only a damaged message can raise a version this far. The node then acts as if it had no record.
+ */
+#define RECORD_VERSION_SPENT (BUS_RECORD_VERSION_LIMIT - 1)
+
 struct node_record {
     const uint8_t *id, *shard_id;         /* BUS_NAME_SIZE each */
     const uint8_t *primary_id;            /* NULL: the node is a primary */
