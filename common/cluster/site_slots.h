@@ -51,7 +51,7 @@ struct site_position {
 
 /* The epoch of a *move*, which no standby has. It is a record of the active site, with
  * SITE_SLOT_NONE: keys of these slots have left the shard, at about `time_ms` and `source`. */
-#define SITE_EPOCH_MOVE 1
+#define SITE_EPOCH_MOVE ((uint64_t)INT64_MAX)
 
 /* How far a dataset reaches in the history of its own shard. A primary with outgoing feeds logs a
  * stamp twice per second, so that a replica or an AOF can show how much it lacks. */
