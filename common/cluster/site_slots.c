@@ -12,6 +12,7 @@ struct shared_position {
 
 struct site_slot {
     struct shared_position *shared; /* NULL: SITE_SLOT_NONE, with nothing known about its keys */
+    struct shared_position *move;   /* the last one, which outlasts later positions; NULL: none */
     _Atomic(int64_t) time_ms;
 };
 
@@ -159,10 +160,23 @@ static int64_t readable_time_ms(const struct site_slots *t, const struct shared_
     return s->position.time_ms > 0 ? s->position.time_ms : 1;
 }
 
+static struct shared_position **record_of(struct site_slot *slot, bool is_move)
+{
+    return is_move ? &slot->move : &slot->shared;
+}
+
+static void record_replace(struct shared_position **record, struct shared_position *next)
+{
+    if (*record && --(*record)->users == 0)
+        free(*record);
+    *record = next;
+}
+
 void site_slots_put(struct site_slots *t, const struct site_position *position,
                     const uint64_t slots[SLOTS / 64])
 {
     bool is_incomplete = position->state == SITE_SLOT_NONE;
+    bool is_move = position->epoch == SITE_EPOCH_MOVE;
     struct shared_position *s = is_incomplete && position->epoch == 0 ? NULL : malloc(sizeof(*s));
     if (s)
         *s = (struct shared_position){.position = *position};
@@ -179,10 +193,9 @@ void site_slots_put(struct site_slots *t, const struct site_position *position,
     unsigned users = 0;
     for (unsigned slot = 0; all && (slot = bit_next(slots, slot, true)) < SLOTS;) {
         for (unsigned end = bit_next(slots, slot, false); slot < end; slot++, users++) {
-            if (all[slot].shared && --all[slot].shared->users == 0)
-                free(all[slot].shared);
-            all[slot].shared = s;
-            atomic_store_explicit(&all[slot].time_ms, time_ms, memory_order_release);
+            record_replace(record_of(&all[slot], is_move), s);
+            if (!is_move)
+                atomic_store_explicit(&all[slot].time_ms, time_ms, memory_order_release);
         }
     }
     if (s && (s->users = users) == 0)
@@ -233,28 +246,43 @@ bool site_slot_move_get(struct site_slots *t, unsigned slot, struct site_positio
     if (!all)
         return false;
     pthread_mutex_lock(&t->lock);
-    const struct shared_position *s = all[slot].shared;
-    bool is_move = s && s->position.epoch == SITE_EPOCH_MOVE;
+    const struct shared_position *s = all[slot].move;
+    bool is_move = s != NULL;
     if (is_move)
         *move = s->position;
     pthread_mutex_unlock(&t->lock);
     return is_move;
 }
 
-void site_slots_save(struct site_slots *t, struct text *to)
+static void records_print(struct site_slot *all, bool are_moves, struct text *to)
 {
-    pthread_mutex_lock(&t->lock);
-    const struct site_slot *all = slots_of(t);
     for (unsigned slot = 0; all && slot < SLOTS;) {
-        const struct shared_position *s = all[slot].shared;
+        const struct shared_position *s = *record_of(&all[slot], are_moves);
         uint64_t range[SLOTS / 64] = {0};
-        for (; slot < SLOTS && all[slot].shared == s; slot++)
+        for (; slot < SLOTS && *record_of(&all[slot], are_moves) == s; slot++)
             range[slot / 64] |= UINT64_C(1) << slot % 64;
         if (s) {
             site_record_print(to, &s->position, range);
             text_append(to, "\n", 1);
         }
     }
+}
+
+void site_slots_save(struct site_slots *t, struct text *to)
+{
+    pthread_mutex_lock(&t->lock);
+    /* Version 0.5 keeps only a slot's last record, which must be its position. */
+    records_print(slots_of(t), true, to);
+    records_print(slots_of(t), false, to);
+    pthread_mutex_unlock(&t->lock);
+}
+
+static void moves_clear(struct site_slots *t)
+{
+    pthread_mutex_lock(&t->lock);
+    struct site_slot *all = slots_of(t);
+    for (unsigned slot = 0; all && slot < SLOTS; slot++)
+        record_replace(&all[slot].move, NULL);
     pthread_mutex_unlock(&t->lock);
 }
 
@@ -266,6 +294,7 @@ void site_slots_load(struct site_slots *t, struct slice lines)
     atomic_fetch_add_explicit(&t->loads, 1, memory_order_relaxed);
     site_stamp_set(t, &(struct site_stamp){0});
     site_slots_put(t, &position, slots);
+    moves_clear(t);
     while (lines.len > 0)
         if (site_record_parse(part_take(&lines, '\n'), &position, slots))
             site_slots_put(t, &position, slots);

@@ -6,7 +6,7 @@
  * Any thread. A mutex protects the positions. site_slot_time_ms() takes no lock: its acquire pairs
  * with the release of the record that made the slot readable, which follows the slot's data.
  *
- * Bound: 256 KB from the first record on, and one position for each record that a slot still has.
+ * Bound: 384 KB from the first record on, and one position for each record that a slot still has.
  */
 #pragma once
 #include <pthread.h>
@@ -99,7 +99,7 @@ int64_t site_slot_time_ms(const struct site_slots *t, unsigned slot);
  * A position of another epoch has SITE_SLOT_NONE, but keeps its other fields. */
 unsigned site_slots_get(struct site_slots *t, unsigned first, struct site_position *position);
 
-/* Returns true, and stores it, if the slot's record is a move. */
+/* Stores the slot's last move, if it has one. Moves and positions do not replace each other. */
 bool site_slot_move_get(struct site_slots *t, unsigned slot, struct site_position *move);
 
 /* ---- records ---- */

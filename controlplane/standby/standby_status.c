@@ -187,9 +187,6 @@ void standby_siteinfo_print(const struct standby *s, struct text *out)
     char obstacle[SITE_ERROR_SIZE];
     bool unfit = standby_site_obstacle(s, SITE_UNSAVED | SITE_UNFIT, obstacle);
     unsigned slot = standby_slots_first(s->slots);
-    while (slot < SLOTS && (!slots_have(s->slots, slot) ||
-                            site_slot_move_get(s->host.positions(s->host.arg), slot, &at)))
-        slot++; /* a move has replaced its final mark */
     if (slot < SLOTS)
         (void)site_slots_get(s->host.positions(s->host.arg), slot, &at);
     text_printf(out, "feed:2\r\ninherited:%" PRIu64 "\r\nrecord:", at.final_generation);

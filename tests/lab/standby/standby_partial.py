@@ -174,6 +174,32 @@ def short_move():
     expect("a warning about a standby", "was a standby" in output, False)
 
 
+def demotion_after_move():
+    """During the outage of one standby, a short move is followed by an aborted switchover to another one."""
+    for fails_over in False, True:
+        active, standby, other = clusters((2, 1, "hz 1", "dynamic-hz no"), (1, 0, PLAIN), (1, 0))
+        source, target, replica, _ = active.nodes
+        store(active, strings(b"b", range(100)))
+        for site in standby, other:
+            site.follow(active)
+            await_site(site, "current", 1)
+        with outage(active, standby):
+            lost = move_keys(source, target, 30)
+            abort(active, target)
+            await_equal(active, other)
+            await_reply(source, b"OK", "CLUSTER", "SITE", "DEMOTE", other.nodes[0].host, 6379)
+            with link_down(active, other):
+                time.sleep(2)
+                ok(other.nodes[0], "CLUSTER", "SITE", "ABORT")
+            await_site(active, "role", "active")
+            if fails_over:
+                replica.stop()
+                replica.start()
+                await_link(replica)
+                promote(replica)
+        expect_only_moved_saved(active, standby, lost)
+
+
 def move_after_check():
     """Keys leave and the slot stays or returns, after the standby's check and before its feed has named its slots."""
     for returns in False, True:
@@ -425,6 +451,6 @@ def interruptions():
     expect("the restored keys", len(spare_with(copies(standby)).data()), len(old))
 
 
-run_cases(crashed_importer, aborted_move, short_move, move_after_check, failover_after_abort, restarted_replica,
-          later_replica, forgotten_move, quick_relay, reshards, emptied_after_move, all_values, lost_library, unsaved,
-          shutdown_during_save, interruptions)
+run_cases(crashed_importer, aborted_move, short_move, demotion_after_move, move_after_check,
+          failover_after_abort, restarted_replica, later_replica, forgotten_move, quick_relay, reshards, emptied_after_move,
+          all_values, lost_library, unsaved, shutdown_during_save, interruptions)
