@@ -65,8 +65,15 @@ static enum migrate_step look(struct migrate *m)
     struct ks *ks = m->job.ks;
     uint32_t end = m->key_count - m->next < KEYS_PER_STEP ? m->key_count : m->next + KEYS_PER_STEP;
     ks_claim_enter(ks, m->claim, m->job.worker->now_ms);
-    for (; m->next < end; m->next++)
-        m->found += ks_find(ks, &m->keys[m->next].key, 0) != NULL;
+    for (; m->next < end; m->next++) {
+        const struct key *key = &m->keys[m->next].key;
+        if (!ks_find(ks, key, 0))
+            continue;
+        m->found++;
+        /* SETSLOT STABLE can come before the deletion. The claim holds up any reconciliation. */
+        if (!m->copy && m->job.worker->node->cluster)
+            site_move_log(m->job.worker, key_hash_slot(key));
+    }
     ks_claim_leave(ks);
     if (m->next < m->key_count)
         return MIGRATE_AGAIN;

@@ -21,7 +21,7 @@ void site_record_log(struct worker *w, const struct site_position *position,
 bool site_record_try(struct worker *w, const struct site_position *position,
                      const struct hash_slot_set *slots);
 /* The next two log a move (SITE_EPOCH_MOVE), but only at an active site that has had a standby.
- * Call this one right before MIGRATE logs the deletion of a key in that slot. */
+ * MIGRATE calls this one when it has claimed a key, and right before it logs the deletion. */
 void site_move_log(struct worker *w, unsigned slot);
 /* For slots that have returned. Returns false if it must be repeated, like site_record_try(). */
 bool site_move_try(struct worker *w, const struct hash_slot_set *slots);

@@ -9,6 +9,7 @@ import time
 from tests.lib.cluster import all_ok, await_link, expect, key_slot, ok, promote, within
 from tests.lib.cluster_cli import await_run, run
 from tests.lib.rdb_strings import rdb_strings
+from tests.lib.resp import Client
 from tests.lib.seed import default_seed
 from tests.lib.sites import NODES, await_reply, boot, run_cases
 from tests.lib.standby import Cluster, await_equal, await_site, clusters, link_delay, link_down, site_field
@@ -172,6 +173,29 @@ def short_move():
     ok(source, "SAVE")
     output = run("restore", source, *for_tool([source.file("dump.rdb")]), "--replace", "--yes")
     expect("a warning about a standby", "was a standby" in output, False)
+
+
+def abort_during_migrate():
+    """A short move ends while a MIGRATE waits for its target. The keys leave during the outage, or after it."""
+    for has_outage, leaves_late in (False, True), (True, False), (True, True):
+        active, standby = pair((2, 0, "hz 1", "dynamic-hz no"), (1, 0, PLAIN))
+        source, target = active.nodes
+        lost, client = strings(b"b", range(30)), Client(source.host)
+        with outage(active, standby) if has_outage else contextlib.nullcontext():
+            ok(target, "CLUSTER", "SETSLOT", SLOT, "IMPORTING", source.id())
+            ok(target, "CLIENT", "PAUSE", 60000, "WRITE")
+            ok(source, "CLUSTER", "SETSLOT", SLOT, "MIGRATING", target.id())
+            client.send("MIGRATE", target.host, target.port, "", 0, 60000, "KEYS", *lost)
+            time.sleep(0.01)
+            ok(source, "CLUSTER", "SETSLOT", SLOT, "STABLE")
+            if not leaves_late:
+                ok(target, "CLIENT", "UNPAUSE")
+        time.sleep(8)
+        ok(target, "CLIENT", "UNPAUSE")
+        expect("the reply to MIGRATE", client.read(), b"OK")
+        client.close()
+        abort(active, target)
+        expect_only_moved_saved(active, standby, lost)
 
 
 def demotion_after_move():
@@ -451,6 +475,6 @@ def interruptions():
     expect("the restored keys", len(spare_with(copies(standby)).data()), len(old))
 
 
-run_cases(crashed_importer, aborted_move, short_move, demotion_after_move, move_after_check,
+run_cases(crashed_importer, aborted_move, short_move, abort_during_migrate, demotion_after_move, move_after_check,
           failover_after_abort, restarted_replica, later_replica, forgotten_move, quick_relay, reshards, emptied_after_move,
           all_values, lost_library, unsaved, shutdown_during_save, interruptions)
