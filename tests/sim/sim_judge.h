@@ -53,7 +53,7 @@ struct judge_node {
         uint32_t suspects;     /* bits */
     } records[SIM_FAULTY_MAX]; /* the newest that has arrived of each node */
     uint32_t failed;           /* bits: FAIL when it built its PONG */
-    uint32_t suspected;                                   /* bits: PFAIL in its PONG */
+    uint32_t suspected;        /* bits: PFAIL in its PONG */
     struct {
         uint64_t from_us, to_us;
     } stalls[JUDGE_STALLS];

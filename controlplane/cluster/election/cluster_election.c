@@ -23,7 +23,7 @@
 #define REPEAT_US (200 * MS)
 #define OVERTAKEN_US SECOND /* for the vote of a node that has moved on to a later epoch */
 #define TIMEOUT_SHORTEST_US (2 * SECOND)
-#define TIMEOUTS 2 /* node timeouts to get the votes in */
+#define TIMEOUTS 2             /* node timeouts to get the votes in */
 #define STUCK_US (60 * SECOND) /* the longest pause after an attempt that failed for a doubt */
 #define RETRY_SPREAD_US (500 * MS)
 

@@ -12,8 +12,8 @@ struct cluster_step_down {
     struct replica_query query;
     uint64_t
         probe_until_us; /* the replicas' answers are awaited before the start; 0: they are not */
-    uint64_t until_us; /* 0: not in progress */
-    bool replaced;     /* until_us is the end of the short wait after the failover */
+    uint64_t until_us;  /* 0: not in progress */
+    bool replaced;      /* until_us is the end of the short wait after the failover */
 };
 
 /* Starts the failover. Logs why, if it cannot. Returns true if the caller must deliver

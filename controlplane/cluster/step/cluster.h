@@ -57,9 +57,9 @@ struct cluster_peer {
     uint16_t flags; /* enum bus_node_flags */
     uint64_t config_epoch;
     uint32_t slot_count;
-    uint32_t report_count; /* failure reports that count now */
-    bool succeeds;         /* it takes part in CLUSTER_EVENT_STEP_DOWN */
-    bool linked;           /* our own link to it is up */
+    uint32_t report_count;              /* failure reports that count now */
+    bool succeeds;                      /* it takes part in CLUSTER_EVENT_STEP_DOWN */
+    bool linked;                        /* our own link to it is up */
     char primary_id[BUS_NAME_SIZE + 1]; /* empty: none is known */
     char ip[BUS_IP_SIZE];
     uint16_t port, pport, cport;

@@ -398,9 +398,10 @@ static void command(struct world *w)
 
 static void migration_event(struct world *w)
 {
-    static const char *const texts[] = {"+OK",    "-ERR",          "ACK",
-                                        "PAUSED", "REQUEST-PAUSE", "REQUEST-FAILOVER",
-                                        "SNAPSHOT-EOF", "FAILOVER-GRANTED"};
+    static const char *const texts[] = {"+OK",           "-ERR",
+                                        "ACK",           "PAUSED",
+                                        "REQUEST-PAUSE", "REQUEST-FAILOVER",
+                                        "SNAPSHOT-EOF",  "FAILOVER-GRANTED"};
     uint8_t slots[BUS_SLOTS_SIZE] = {0};
     unsigned bits = take(&w->in);
     struct migration_event migration = {.kind = take(&w->in) % (MIGRATION_BROKEN + 1),

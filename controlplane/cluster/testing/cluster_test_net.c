@@ -733,11 +733,6 @@ void test_net_loading(struct test_net *net, unsigned i, bool loading)
     net->boxes[i].loading = loading;
 }
 
-void test_net_yields(struct test_net *net, unsigned i, bool yields)
-{
-    net->boxes[i].yields = yields;
-}
-
 void test_net_stuck(struct test_net *net, unsigned i, bool stuck)
 {
     net->boxes[i].stuck = stuck;

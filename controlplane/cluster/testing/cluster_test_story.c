@@ -140,3 +140,8 @@ void test_net_withhold_records(struct test_net *net, unsigned i, bool withheld)
 {
     net->boxes[i].gets_no_records = withheld;
 }
+
+void test_net_yields(struct test_net *net, unsigned i, bool yields)
+{
+    net->boxes[i].yields = yields;
+}
