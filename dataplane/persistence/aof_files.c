@@ -71,13 +71,12 @@ bool aof_directory_sync(const struct aof *a)
 /* Returns false on failure; error is empty if there is no manifest. */
 static bool manifest_read(struct aof *a, char error[AOF_ERROR_SIZE])
 {
-    char name[AOF_NAME_SIZE + 16], why[AOF_ERROR_SIZE] = "";
+    char name[AOF_SUFFIXED_SIZE], why[AOF_ERROR_SIZE] = "";
     struct stat stat = {0};
     uint8_t *text = NULL;
     bool good = false;
-    snprintf(name, sizeof(name), "%s.manifest", a->name);
     error[0] = '\0';
-    int fd = openat(a->folder_fd, name, O_RDONLY | O_CLOEXEC);
+    int fd = openat(a->folder_fd, aof_name_with(a, "manifest", name), O_RDONLY | O_CLOEXEC);
     if (fd < 0 && errno == ENOENT)
         return false;
     if (fd >= 0 && fstat(fd, &stat) == 0 && stat.st_size <= MANIFEST_MAX_BYTES)
@@ -244,9 +243,8 @@ static bool earlier_import_keep(const char *taken)
  * data if the AOF directory were ever lost. */
 static void source_rename(const struct aof *a)
 {
-    char taken[AOF_NAME_SIZE + 16];
-    snprintf(taken, sizeof(taken), "%s.taken", a->name);
-    if (earlier_import_keep(taken) && rename(a->name, taken) == 0)
+    char taken[AOF_SUFFIXED_SIZE];
+    if (earlier_import_keep(aof_name_with(a, "taken", taken)) && rename(a->name, taken) == 0)
         log_notice("%s was copied to the directory %s; the original was renamed to %s", a->name,
                    a->folder, taken);
     else
@@ -258,11 +256,10 @@ static void source_rename(const struct aof *a)
 /* In the reverse order of the import, so that a crash in between leaves a state that it has too. */
 void aof_import_undo(const struct aof *a)
 {
-    char taken[AOF_NAME_SIZE + 16], manifest[MANIFEST_NAME_SIZE], temporary[MANIFEST_NAME_SIZE];
-    snprintf(taken, sizeof(taken), "%s.taken", a->name);
-    manifest_names(a, manifest, temporary);
-    if (rename(taken, a->name) != 0 || !dir_sync_of(a->name) ||
-        unlinkat(a->folder_fd, manifest, 0) != 0 || !aof_directory_sync(a)) {
+    char name[AOF_SUFFIXED_SIZE];
+    if (rename(aof_name_with(a, "taken", name), a->name) != 0 || !dir_sync_of(a->name) ||
+        unlinkat(a->folder_fd, aof_name_with(a, "manifest", name), 0) != 0 ||
+        !aof_directory_sync(a)) {
         log_warning("Cannot undo the import of %s: %s", a->name, strerror(errno));
         return;
     }
@@ -348,9 +345,8 @@ bool aof_lock_mark(const struct aof *a)
 
 void aof_lock_remove(const struct aof *a)
 {
-    char name[AOF_NAME_SIZE + 16];
-    snprintf(name, sizeof(name), "%s.lock", a->name);
-    (void)unlinkat(a->folder_fd, name, 0);
+    char name[AOF_SUFFIXED_SIZE];
+    (void)unlinkat(a->folder_fd, aof_name_with(a, "lock", name), 0);
 }
 
 /* Returns the descriptor to lock. Opens the file anew, because its holder may have removed it. */
@@ -431,13 +427,12 @@ static void aside_move_ours(void *arg, const char *name)
  * node that finds it without its files refuses to start instead of starting empty. */
 static bool files_set_aside(const struct aof *a, const char *label, char error[AOF_ERROR_SIZE])
 {
-    char manifest[MANIFEST_NAME_SIZE], temporary[MANIFEST_NAME_SIZE];
+    char manifest[AOF_SUFFIXED_SIZE];
     struct aside aside = {.a = a, .label = label};
-    manifest_names(a, manifest, temporary);
     aof_each_name(a, aside_move_ours, &aside);
     aside_move(&aside, a->name); /* the base that Redis 7 makes of an older version's file */
     aof_moved_forget(a);
-    aside_move(&aside, manifest);
+    aside_move(&aside, aof_name_with(a, "manifest", manifest));
     if (aside.error == 0 &&
         !(aside.moved > 0 ? subdirectory_sync(a, label) : aof_directory_sync(a)))
         aside.error = errno;
@@ -640,22 +635,19 @@ static bool listed_files_exist(const struct aof *a, char error[AOF_ERROR_SIZE])
     return true;
 }
 
-static bool manifest_is_current(const struct aof *a, char error[AOF_ERROR_SIZE])
+/* Returns false, with the reason in error, if a start must not load the manifest's files. */
+static bool start_prepare(struct aof *a, char error[AOF_ERROR_SIZE])
 {
-    char manifest[MANIFEST_NAME_SIZE], temporary[MANIFEST_NAME_SIZE];
-    manifest_names(a, manifest, temporary);
-    return outdated_file_check(a->folder_fd, manifest, error);
+    char name[AOF_SUFFIXED_SIZE];
+    return outdated_file_check(a->folder_fd, aof_name_with(a, "manifest", name), error) &&
+           listed_files_exist(a, error) && files_begin_late(a, error) &&
+           detached_is_current(a, error);
 }
 
 bool aof_files_open(struct aof *a, enum aof_purpose purpose, char error[AOF_ERROR_SIZE])
 {
     bool starts = purpose == AOF_TO_LOAD;
-    if (!manifest_open(a, purpose, error)) {
-        aof_files_close(a);
-        return false;
-    }
-    if (starts && (!manifest_is_current(a, error) || !listed_files_exist(a, error) ||
-                   !files_begin_late(a, error) || !detached_is_current(a, error))) {
+    if (!manifest_open(a, purpose, error) || (starts && !start_prepare(a, error))) {
         aof_files_close(a);
         return false;
     }
