@@ -14,6 +14,7 @@
 struct place {
     char path[PATH_MAX];   /* absolute; empty: unknown */
     char stored[PATH_MAX]; /* the same, or the name after a rename that CONFIG REWRITE has stored */
+    char left[PATH_MAX], left_now[PATH_MAX]; /* both names of a renamed directory that was left */
     char rdb[NAME_MAX + 1];
     uint64_t entries; /* counts the changes of the working directory */
 };
@@ -37,7 +38,12 @@ bool work_dir_enter(const char *path)
     if (entered) {
         path_absolute(now, sizeof(now), ".");
         /* Entering the same directory by its new name must not hide the rename. */
-        if (place.path[0] == '\0' || strcmp(former, now) != 0)
+        bool leaves = place.path[0] == '\0' || strcmp(former, now) != 0;
+        if (leaves && strcmp(former, place.stored) != 0) {
+            strcpy(place.left, place.stored);
+            strcpy(place.left_now, former);
+        }
+        if (leaves)
             strcpy(place.stored, strcpy(place.path, now));
         place.entries++;
         atomic_store_explicit(&blocked, false, memory_order_relaxed);
@@ -118,8 +124,11 @@ bool work_dir_restore(char error[DIR_RESTORE_ERROR_SIZE])
         if (!outdated) {
             usable = exists || (fd >= 0 && replacement_enter(fd, error));
             blocked_set(!usable, error);
+            place.left[0] = '\0';
         }
         pthread_mutex_unlock(&lock);
+        if (seen.left[0] != '\0' && access(seen.left_now, F_OK) == 0)
+            outdated_path_record(&marked, seen.left, seen.left_now);
         const char *now = exists ? current : seen.path;
         if (usable)
             outdated_path_record(&marked, seen.path, now);

@@ -1,7 +1,6 @@
 #include "aof_detached.h"
 #include "aof_files.h"
 #include "config.h"
-#include "dir_restore.h"
 #include "log.h"
 #include "persistence_worker.h"
 #include "rdb_file_writer.h"
@@ -34,8 +33,7 @@ static void files_close(void *arg, char error[AOF_ERROR_SIZE])
     struct aof *a = node->persistence->aof;
     /* A save that has overtaken this rewrite is newer, but may have preceded the fingerprint. */
     bool overtaken = saves_count(node) != a->detached.saves;
-    char home[PATH_MAX];
-    path_absolute(home, sizeof(home), a->folder);
+    const char *home = a->watch.home; /* dir may have changed during the rewrite */
     if (error[0] == '\0' &&
         aof_detach(a, overtaken ? AOF_FINGERPRINT_UNKNOWN : a->detached.fingerprint, error))
         outdated_path_record(&(struct outdated_path){0}, home, home); /* a renamed AOF is older */

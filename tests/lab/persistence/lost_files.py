@@ -465,6 +465,46 @@ def renamed_and_configured():
         start_finds(b"1", None)
 
 
+def renamed_and_left():
+    """CONFIG SET dir leaves a renamed directory before the node has noticed the rename, which may then be undone."""
+    for directives, is_undone in (PLAIN, False), (ALWAYS, False), (PLAIN, True):
+        subdirectory_with_key(*directives)
+        ok(NODE, "SAVE")
+        NODE.file("data/other").mkdir()
+        time.sleep(1)
+        move("/data/node", "/data/new")
+        ok(NODE, "CONFIG", "SET", "dir", "/data/other")
+        if is_undone:
+            move("/data/new", "/data/node")
+        time.sleep(1)
+        NODE.lab("power_cut")
+        if not is_undone:
+            NODE.file("data/node").mkdir()
+            start_is_refused("'/data/new'", "/data/node.renamed-to")
+            remove(NODE, "data/node")
+            move("/data/new", "/data/node")
+        start_finds(b"1", None)
+
+
+def rewrite_in_other_dir():
+    """A rewrite with the AOF off deletes no marker in a directory that CONFIG SET dir has entered meanwhile."""
+    boot(NODE, *PLAIN)
+    NODE.file("other").mkdir()
+    marker = NODE.file("other/appendonlydir.renamed-to")
+    marker.write_text("/renamed\n0\n")
+    with disk(NODE, "slow_syncs"):
+        NODE.call("BGREWRITEAOF")
+        for _ in range(2000):
+            if list(NODE.file("appendonlydir").glob("temp-*.rdb")):
+                break
+            time.sleep(0.001)
+        ok(NODE, "CONFIG", "SET", "dir", "/other")
+        expect("finished rewrites", field(NODE, "persistence", "aof_rewrites"), "0")
+    within(5, "the rewrite ends", lambda: field(NODE, "persistence", "aof_rewrites") == "1")
+    expect("the status", field(NODE, "persistence", "aof_last_bgrewrite_status"), "ok")
+    expect("the marker exists", marker.exists(), True)
+
+
 def reused_paths():
     """No marker blocks a name that was never configured, or a directory that CONFIG SET dir has left."""
     subdirectory_with_key(*AOF)
@@ -628,6 +668,6 @@ def unsaved_nodes_conf():
 
 run_cases(deleted, unrestorable, idle, during_rewrite, full_disk, replaced, other_names, next_base, next_obstacle,
           escape, shutdown, reload, left_behind, whole_dir, dir_with_other_rdb, renamed_dir, renamed_aof,
-          renamed_and_turned_off, renamed_and_repaired, renamed_and_configured, reused_paths, renamed_before_shutdown,
-          renamed_with_absolute_path, renamed_parent, former_dir, markers_of_0_5_0, cluster_files, other_nodes_conf,
-          unsaved_nodes_conf)
+          renamed_and_turned_off, renamed_and_repaired, renamed_and_configured, renamed_and_left, rewrite_in_other_dir,
+          reused_paths, renamed_before_shutdown, renamed_with_absolute_path, renamed_parent, former_dir,
+          markers_of_0_5_0, cluster_files, other_nodes_conf, unsaved_nodes_conf)
