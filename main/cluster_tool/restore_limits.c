@@ -159,6 +159,21 @@ static uint64_t counted_bytes(const struct member *m)
     return used - buffers;
 }
 
+/* Returns true if the primary may have keys that the restore does not flush. */
+static bool keeps_keys(const struct survey *s, unsigned index)
+{
+    const struct tool_options *o = s->options;
+    const struct text *report = &s->members[index].report;
+    if (o->flush && !o->has_slots)
+        return false;
+    if (!o->flush || !s->has_keys)
+        return memmem(report->data, report->len, ":keys=", strlen(":keys=")) != NULL;
+    for (unsigned slot = 0; slot < SLOTS; slot++)
+        if (s->list.owners[slot] == index && !o->slots[slot] && s->keys[slot] > 0)
+            return true;
+    return false;
+}
+
 static bool memory_fits(const struct survey *s, unsigned index, struct restore_need need)
 {
     const struct member *m = &s->members[index];
@@ -173,13 +188,20 @@ static bool memory_fits(const struct survey *s, unsigned index, struct restore_n
     struct bounds kept = kept_bytes(s, index, counted_bytes(m));
     uint64_t least = kept.least + need.last_bytes;
     uint64_t most = kept.most + need.bytes + need.keys * RESTORE_INDEX_SPARE_KEY_BYTES;
+    bool evicts =
+        member_number(m, "maxmemory") > 0 && !member_shows(m, "maxmemory_policy", "noeviction");
+    /* The upper bound decides, because no repetition brings back a key that the files lack. */
+    bool may_evict = s->options->allow_eviction || s->options->force;
+    if (most > limit && evicts && !may_evict && keeps_keys(s, index))
+        return TOOL_FAIL("%s may need up to %s, but its maxmemory is %s. It would then evict keys, "
+                         "including any that the files lack. Increase that, or pass "
+                         "--allow-eviction",
+                         m->client.name, text_size(needed, most), text_size(available, limit));
     if (least > limit && !s->options->force)
         return TOOL_FAIL("%s would need at least %s, but its %s is %s. Increase that, or pass "
                          "--force to risk an incomplete restore",
                          m->client.name, text_size(needed, least), name,
                          text_size(available, limit));
-    bool evicts =
-        member_number(m, "maxmemory") > 0 && !member_shows(m, "maxmemory_policy", "noeviction");
     if (most > limit)
         tool_print("Warning: %s may need up to %s, but its %s is %s.%s", m->client.name,
                    text_size(needed, most), name, text_size(available, limit),

@@ -108,6 +108,7 @@ static const char options_help[] =
     "  --flush               Delete all keys and functions first.\n"
     "  --slots RANGES        Save, restore or flush only these slots; no functions.\n"
     "  --force               Restore even if the data may not fit, or is not checked.\n"
+    "  --allow-eviction      Restore even if a cache may have to evict keys.\n"
     "\n"
     "follow makes the cluster a standby of another, and site-status shows its state:\n"
     "  --source HOST[:PORT]  A node of the active cluster, or of Redis or Valkey.\n"
@@ -369,7 +370,7 @@ static const char *commands_of(int id)
     if (id < OPT_BY || id >= OPT_DRY_RUN)
         return NULL;
     if (id == OPT_ALLOW_EVICTION)
-        return "create, reconcile, drain, rebalance and reshard, and of switchover";
+        return "create, reconcile, drain, rebalance and reshard, and of restore and switchover";
     if (id == OPT_ALLOW_MISMATCH)
         return "create, reconcile, drain, rebalance and reshard";
     if (id >= OPT_PRUNE)

@@ -597,9 +597,14 @@ static bool target_confirm(const struct restore *r, struct target *t, bool *repl
         return TOOL_FAIL("%s", m->client.error);
     if (copies < m->replicas)
         *replicated &= replicas_confirm(r->survey, m, copies);
-    return member_number(m, "evicted_keys") <= t->evicted_keys ||
-           TOOL_FAIL("%s has evicted keys during the restore: increase its maxmemory",
-                     m->client.name);
+    if (member_number(m, "evicted_keys") <= t->evicted_keys)
+        return true;
+    if (!r->survey->options->allow_eviction)
+        return TOOL_FAIL("%s has evicted keys during the restore: increase its maxmemory, or pass "
+                         "--allow-eviction",
+                         m->client.name);
+    tool_print("Warning: %s has evicted keys, which may include restored ones.", m->client.name);
+    return true;
 }
 
 /* ---- the command ---- */

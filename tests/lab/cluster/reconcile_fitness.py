@@ -152,7 +152,20 @@ def restore_into_a_cache():
     node, = members = created(1, "a", CACHE, "maxmemory 5mb", replicas=0)
     fill(members, "key", 3000)
     run("backup", node, "/cache")
-    run("restore", node, "/cache", "--replace", "--dry-run", shows=["would then evict keys"])
+    restore = "restore", node, "/cache"
+    run(*restore, "--flush", "--yes")
+    ok(node, "FLUSHALL", "SYNC")
+    fill(members, "{other}", 3000)
+    other = key_slot(b"other")
+    for mode in ["--replace"], ["--flush", "--slots", "0-%d,%d-16383" % (other - 1, other + 1)]:
+        for option in "--dry-run", "--yes":
+            run(*restore, *mode, option, code=FAILED, shows=["would then evict keys", "--allow-eviction"])
+    for waiver in "--allow-eviction", "--force":
+        run(*restore, "--replace", "--dry-run", waiver, shows=["would then evict keys"])
+    run(*restore, "--flush", "--dry-run")
+    run(*restore, "--flush", "--slots", "0-16383", "--dry-run")
+    expect("the keys and evictions", (node.call("DBSIZE"), int(info(node, "stats")["evicted_keys"])), (3000, 0))
+    run(*restore, "--replace", "--yes", "--allow-eviction", shows=["has evicted keys"])
 
 
 def unfit_successor():
