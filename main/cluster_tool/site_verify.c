@@ -130,13 +130,16 @@ bool site_verify_memory(struct survey *s, struct survey *source)
     for (struct member *m = s->members; m < s->members + s->list.count; m++) {
         char used[TEXT_SIZE_ROOM], limit[TEXT_SIZE_ROOM];
         profile_memory_read(m);
-        if (!m->usable || s->options->allow_eviction || !has_overflowed(&m->profile, source))
+        const struct listed_node *n = &s->list.nodes[m - s->members];
+        bool may_serve = m->usable || (!n->primary && !n->failing && is_asked(n));
+        if (!may_serve || s->options->allow_eviction || !has_overflowed(&m->profile, source))
             continue;
         bool is_waivable = s->options->command == COMMAND_SWITCHOVER;
         tool_print("%s has %s of data, which exceeds its maxmemory of %s, so it evicts keys once "
-                   "its site is active. Raise its maxmemory%s.",
+                   "%s. Raise its maxmemory%s.",
                    m->client.name, text_size(used, m->profile.used_bytes),
                    text_size(limit, m->profile.maxmemory),
+                   m->usable ? "its site is active" : "it replaces its primary",
                    is_waivable ? ", or pass --allow-eviction" : "");
         fits = false;
     }

@@ -3,7 +3,7 @@
 #pragma once
 #include "site_client.h"
 
-/* Returns false, after naming it, if a primary's last report shows that it would evict its data.
+/* Returns false, after naming it, if a node's last report shows that it would evict its data.
  * `source` is the site that it replaces, or NULL if that is unknown. */
 bool site_verify_memory(struct survey *s, struct survey *source);
 /* Waits until every reachable member has this role, and each slot belongs to one of them. At an

@@ -135,6 +135,23 @@ def nearly_large_enough_standby():
     run("switchover", node, "--yes")
 
 
+def small_replica_of_the_standby():
+    active, standby = clusters((1, 0), (1, 1), directives=[CACHE])
+    node, replica = standby.nodes
+    fill(active.nodes, "key", 3000)
+    run("follow", node, "--source", active.nodes[0], "--yes")
+    within(30, "the replica has the keys", lambda: replica.call("DBSIZE") == 3000)
+    ok(replica, "CONFIG", "SET", "maxmemory", "1mb")
+    for option in "--dry-run", "--yes":
+        run("switchover", node, option, code=FAILED, shows=["once it replaces its primary", "--allow-eviction"])
+    run("switchover", node, "--dry-run", "--allow-eviction")
+    for each in *active.nodes, node, replica:  # full caches of one size are fit
+        ok(each, "CONFIG", "SET", "maxmemory", "5mb")
+    fill(active.nodes, "more", 6000)
+    await_equal(active, standby)
+    run("switchover", node, "--yes")
+
+
 def foreign_replica():
     """A replica that is no member announces an address, which must not get the tool's password."""
     members = created(2, "ab", "user admin on >secret +@all ~*", replicas=0)
@@ -281,4 +298,5 @@ def copied_directory():
 run_cases(unfit_replacements, without_masterauth, asynchronous_newcomer, newcomer_with_a_library, unfit_successor,
           full_cache_fails_over, keys_in_few_slots, small_replica_of_the_receiver, large_keys, unfit_new_shard,
           unfit_at_creation, watcher_reports_once, copied_directory, library_of_any_shard, small_standby,
-          small_replica_is_pruned, nearly_large_enough_standby, foreign_replica, restore_into_a_cache)
+          small_replica_is_pruned, nearly_large_enough_standby, foreign_replica, restore_into_a_cache,
+          small_replica_of_the_standby)
