@@ -71,7 +71,7 @@ class Constants(unittest.TestCase):
         voters = constant("controlplane/cluster/sync/sync.h", "SYNC_VOTERS_LEAST")
         self.assertEqual(constant(TOOL + "tool_create.c", "SYNC_VOTERS_LEAST"), voters)
         self.assertEqual(constant(TOOL + "tool_plan.c", "WITNESSES_MIN"), voters)
-        self.assertEqual(constant(TOOL + "reconcile_plan.c", "VOTERS_LEAST"), voters)
+        self.assertEqual(constant(TOOL + "reconcile_voters.c", "VOTERS_LEAST"), voters)
         for name in "tool_join.c", "reconcile_observe.c":
             self.assertEqual(constant(TOOL + name, "SYNC_MEMBERS_MAX"),
                              constant("common/bus/sync_gate.h", "SYNC_REPLICAS_MAX") + 1)
