@@ -26,7 +26,7 @@ enum bus_verdict {
 
 enum bus_reason {
     BUS_REASON_NONE,
-    BUS_REASON_SIGNATURE,        /* close: does not begin with "RCmb" */
+    BUS_REASON_SIGNATURE,        /* close: begins with no known signature */
     BUS_REASON_TOO_SHORT,        /* close: totlen below its header's */
     BUS_REASON_TOO_LONG,         /* close: totlen above its limit */
     BUS_REASON_LIGHT,            /* drop: a light header where it is not legal */
@@ -42,6 +42,8 @@ enum bus_reason {
     BUS_REASON_ADDRESS,          /* close: the sender's address has no NUL */
     BUS_REASON_EPOCH,            /* drop, alarm: an epoch of 2^63 or above */
     BUS_REASON_OFFSET,           /* drop: a replication offset of 2^63 or above */
+    BUS_REASON_PACKED,           /* close: a malformed packed message */
+    BUS_REASON_NO_HEARTBEAT,     /* close: a short heartbeat without a predecessor */
     BUS_REASON_COUNT
 };
 /* A few words for logs: "extension length". */
@@ -64,7 +66,8 @@ struct bus_limits {
 };
 
 /* How long the frame at the front of data is, from at least its first bytes: BUS_OK (*len, which
- * may be more than data holds), BUS_MORE or BUS_CLOSE. Says CLOSE as early as the bytes allow. */
+ * may be more than data holds), BUS_MORE or BUS_CLOSE. Says CLOSE as early as the bytes allow.
+ * The frame may be packed (bus_pack.h). */
 enum bus_verdict bus_frame_length(struct slice data, const struct bus_limits *limits, uint32_t *len,
                                   enum bus_reason *why);
 

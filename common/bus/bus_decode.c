@@ -409,6 +409,8 @@ enum bus_verdict bus_decode(struct slice frame, const struct bus_limits *limits,
     *m = (struct bus_message){.frame = frame};
     if (v == BUS_MORE || len > frame.len)
         *why = BUS_REASON_BODY_SHORT;
+    else if (bus_is_packed(frame.data))
+        *why = BUS_REASON_SIGNATURE;
     else if (len < frame.len)
         *why = BUS_REASON_BODY_LONG;
     else
@@ -438,6 +440,8 @@ const char *bus_reason_text(enum bus_reason reason)
         [BUS_REASON_ADDRESS] = "unterminated IP address",
         [BUS_REASON_EPOCH] = "epoch of 2^63 or above",
         [BUS_REASON_OFFSET] = "replication offset of 2^63 or above",
+        [BUS_REASON_PACKED] = "malformed packed message",
+        [BUS_REASON_NO_HEARTBEAT] = "short heartbeat without a preceding heartbeat",
     };
     return reason < BUS_REASON_COUNT ? words[reason] : "unknown";
 }

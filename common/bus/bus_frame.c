@@ -32,13 +32,33 @@ static uint32_t length_min(const uint8_t *prefix, const struct bus_limits *limit
     return light ? BUS_LIGHT_SIZE : BUS_HEADER_SIZE;
 }
 
+static bool may_begin_with(struct slice data, const char *signature)
+{
+    size_t seen = data.len < BUS_AT_TOTLEN ? data.len : BUS_AT_TOTLEN;
+    return seen == 0 || memcmp(data.data, signature, seen) == 0;
+}
+
+static enum bus_verdict packed_length(struct slice data, uint32_t *len, enum bus_reason *why)
+{
+    bool is_short = may_begin_with(data, BUS_SHORT_SIGNATURE);
+    if (!is_short && !may_begin_with(data, BUS_PACKED_SIGNATURE))
+        return close_for(why, BUS_REASON_SIGNATURE);
+    if (data.len < BUS_PACKED_RUNS)
+        return BUS_MORE;
+    uint32_t totlen = bus_load32(data.data + BUS_AT_TOTLEN);
+    uint32_t max = BUS_PACKED_FRAME_MAX - BUS_HEADER_SIZE + BUS_PACKED_HEAD_MAX;
+    if (totlen < BUS_PACKED_MIN || totlen > max || (is_short && totlen != BUS_SHORT_SIZE))
+        return close_for(why, BUS_REASON_PACKED);
+    *len = totlen;
+    return BUS_OK;
+}
+
 enum bus_verdict bus_frame_length(struct slice data, const struct bus_limits *limits, uint32_t *len,
                                   enum bus_reason *why)
 {
-    size_t seen = data.len < 4 ? data.len : 4;
     *why = BUS_REASON_NONE;
-    if (seen > 0 && memcmp(data.data, BUS_SIGNATURE, seen) != 0)
-        return close_for(why, BUS_REASON_SIGNATURE);
+    if (!may_begin_with(data, BUS_SIGNATURE))
+        return packed_length(data, len, why);
     if (data.len < BUS_AT_VERSION)
         return BUS_MORE;
     uint32_t totlen = bus_load32(data.data + BUS_AT_TOTLEN);

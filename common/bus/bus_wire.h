@@ -56,6 +56,24 @@ enum bus_header_offset {
 #define BUS_LIGHT_BIT 0x8000
 #define BUS_LIGHT_SIZE 16
 
+/* Ours (bus_pack.h). Both kinds of packed message begin with a signature and their own length. */
+#define BUS_PACKED_SIGNATURE "RCpk"
+#define BUS_SHORT_SIGNATURE "RChb"
+enum bus_packed_offset {
+    BUS_PACKED_RUNS = 8,                        /* the rest of the header, and then the body */
+    BUS_PACKED_MIN = 16,                        /* less cannot hold a message */
+    BUS_PACKED_HEAD_MAX = BUS_HEADER_SIZE + 16, /* an incompressible header grows by 5 bytes */
+    BUS_PACKED_FRAME_MAX = 65536,               /* longer frames are not packed */
+    BUS_SHORT_FIELDS = 8,
+    BUS_SHORT_SIZE = 32,
+};
+
+/* For at least the signature of a message from the framer. */
+static inline bool bus_is_packed(const uint8_t *message)
+{
+    return memcmp(message, BUS_SIGNATURE, BUS_AT_TOTLEN) != 0;
+}
+
 enum bus_type {
     BUS_PING = 0,
     BUS_PONG = 1,

@@ -2,6 +2,7 @@
 #pragma once
 #include <sys/queue.h>
 #include "bus_link.h"
+#include "bus_pack.h"
 
 #define BUS_WAITING_MAX 2
 
@@ -19,6 +20,7 @@ struct bus_end {
     bool stranger;
     uint64_t silent_until_us; /* a stranger */
     bool undecided; /* its next message is too large for one: control is to say who it is */
+    struct bus_packer packer;
     /* In. */
     struct bus_framer framer;
     size_t framer_bytes; /* of it, in all->bytes */
@@ -33,7 +35,7 @@ struct bus_end {
     bool in_shard;
     uint64_t half_full_ran_us; /* the queue of SPUBLISH frames was at most half full until then */
     struct bus_send *sending;         /* partly in the stream; NULL: none */
-    uint32_t send_pos;                /* that many bytes of it */
+    uint32_t send_pos;                /* that many bytes of it, before packing */
     struct bus_queue frames, clients; /* not begun yet; clients' messages go last */
     bool pong_due;
     enum cluster_dialect pong_dialect;

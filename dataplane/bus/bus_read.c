@@ -68,27 +68,35 @@ static bool may_read(struct bus_end *e)
 
 /* ---- frames ---- */
 
-static struct bus_frame *frame_new(struct bus_end *e, struct slice bytes)
+/* len is that of the unpacked frame. Returns NULL if out of memory. */
+static struct bus_frame *frame_new(struct bus_end *e, struct slice bytes, size_t len)
 {
     struct bus_links *l = e->all;
-    bool take = bytes.len > COPY_MAX && e->framer.given;
-    struct bus_frame *frame = malloc(sizeof(*frame) + (take ? 0 : bytes.len));
+    bool is_packed = bus_is_packed(bytes.data);
+    bool take = !is_packed && len > COPY_MAX && e->framer.given;
+    struct bus_frame *frame = malloc(sizeof(*frame) + (take ? 0 : len));
     if (!frame)
         return NULL;
     *frame = (struct bus_frame){.link = e->link,
                                 .arrived_us = l->config.worker->now_us,
                                 .large = l->large == e,
                                 .bytes = frame->memory};
-    frame->message.frame = bytes;
-    if (take)
+    if (is_packed && !bus_unpack(&e->packer, bytes, frame->bytes)) {
+        free(frame);
+        return NULL;
+    }
+    if (is_packed)
+        free(bus_framer_give(&e->framer));
+    else if (take)
         frame->bytes = bus_framer_give(&e->framer);
     else
         memcpy(frame->bytes, bytes.data, bytes.len);
+    frame->message.frame = slice_from(frame->bytes, len);
     if (frame->large) {
         l->large = NULL;
         l->large_lent = true;
     } else {
-        l->bytes += bytes.len;
+        l->bytes += len;
     }
     framer_count(e);
     return frame;
@@ -167,6 +175,7 @@ static void frame_accept(struct bus_end *e, struct bus_frame *frame)
     const struct bus_message *m = &frame->message;
     metric_inc(bus_frames_received);
     bus_end_heard(e);
+    bus_packer_note(&e->packer, m);
     if (m->header.type == BUS_PING || m->header.type == BUS_MEET)
         frame->answered = bus_end_answer(e, m);
     if (supersedes(e, frame)) {
@@ -271,19 +280,20 @@ static void drop_for(struct bus_end *e, enum bus_reason why)
 static void take_frame(struct bus_end *e, struct slice bytes)
 {
     struct bus_limits limits = limits_of(e);
-    enum bus_reason why;
-    struct bus_frame *frame = frame_new(e, bytes);
+    enum bus_reason why = BUS_REASON_MEMORY;
+    size_t len =
+        bus_is_packed(bytes.data) ? bus_unpacked_length(&e->packer, bytes, &why) : bytes.len;
+    struct bus_frame *frame = len > 0 ? frame_new(e, bytes, len) : NULL;
     if (!frame) {
-        close_for(e, BUS_REASON_MEMORY);
+        close_for(e, why);
         return;
     }
-    enum bus_verdict v =
-        bus_decode(slice_from(frame->bytes, bytes.len), &limits, &frame->message, &why);
+    enum bus_verdict v = bus_decode(slice_from(frame->bytes, len), &limits, &frame->message, &why);
     if (v == BUS_OK) {
         frame_accept(e, frame);
         return;
     }
-    frame->message.frame = slice_from(frame->bytes, bytes.len);
+    frame->message.frame = slice_from(frame->bytes, len);
     bus_frame_free(e->all, frame);
     if (v == BUS_CLOSE)
         close_for(e, why);
@@ -346,6 +356,7 @@ void bus_end_read_end(struct bus_end *e, bool deliver)
     }
     e->waiting_count = 0;
     bus_framer_free(&e->framer);
+    bus_packer_free(&e->packer);
     if (e->all->large == e)
         e->all->large = NULL;
     framer_count(e);

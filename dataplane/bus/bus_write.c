@@ -2,17 +2,29 @@
 #include "check.h"
 #include "metrics.h"
 
+/* Appends the frame's header, packed if the link allows it. The caller appends the rest of the
+ * frame, whose length is returned. header is the frame's own, or an updated copy. */
+static size_t append_header(struct bus_end *e, struct slice frame, const uint8_t *header)
+{
+    uint8_t head[BUS_PACKED_HEAD_MAX];
+    struct slice body = slice_from(frame.data + BUS_HEADER_SIZE, frame.len - BUS_HEADER_SIZE);
+    if (bus_packs(&e->packer, frame))
+        outbuf_append(&e->stream->out, head, bus_pack(&e->packer, header, &body, head));
+    else
+        outbuf_append(&e->stream->out, header, BUS_HEADER_SIZE);
+    return body.len;
+}
+
 /* ---- answering PING ---- */
 
 static void append_pong(struct bus_end *e, struct slice pong)
 {
     const struct bus_links_config *config = &e->all->config;
-    struct outbuf *out = &e->stream->out;
-    uint8_t offset[8];
-    bus_store64(offset, config->offset(config->ctx));
-    outbuf_append(out, pong.data, BUS_AT_OFFSET);
-    outbuf_append(out, offset, sizeof(offset));
-    outbuf_append(out, pong.data + BUS_AT_SENDER, pong.len - BUS_AT_SENDER);
+    uint8_t header[BUS_HEADER_SIZE];
+    memcpy(header, pong.data, BUS_HEADER_SIZE);
+    bus_patch_offset(header, config->offset(config->ctx));
+    size_t rest = append_header(e, pong, header);
+    outbuf_append(&e->stream->out, pong.data + BUS_HEADER_SIZE, rest);
     e->all->answered = true;
     metric_inc(bus_pongs_sent);
 }
@@ -99,7 +111,11 @@ void bus_end_flush(struct bus_end *e)
     if (!bus_end_sends(e))
         return;
     while (out->len < BUS_LINK_OUT_MAX && (send = send_next(e)) != NULL) {
-        size_t room = BUS_LINK_OUT_MAX - out->len, left = send->len - e->send_pos;
+        struct slice frame = slice_from(send->data, send->len);
+        if (e->send_pos == 0 && bus_packs(&e->packer, frame))
+            e->send_pos = (uint32_t)(frame.len - append_header(e, frame, frame.data));
+        size_t room = out->len < BUS_LINK_OUT_MAX ? BUS_LINK_OUT_MAX - out->len : 0;
+        size_t left = send->len - e->send_pos;
         size_t take = left < room ? left : room;
         outbuf_append(out, send->data + e->send_pos, take);
         e->send_pos += (uint32_t)take;

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include "bus_pack.h"
 #include "check.h"
 #include "sim.h"
 #include "sim_mutant.h"
@@ -36,6 +37,7 @@ struct sim_conn {
     struct sim_segment *head[2], *tail[2]; /* towards this end */
     uint64_t last_us[2];
     struct bus_framer framer[2];
+    struct bus_packer packer[2];
     uint32_t refs; /* of items in the heap */
 };
 
@@ -129,6 +131,7 @@ void sim_net_sweep(struct sim *sim, bool all)
         for (unsigned end = 0; end < 2; end++) {
             segments_drop(sim, conn, end);
             bus_framer_free(&conn->framer[end]);
+            bus_packer_free(&conn->packer[end]);
         }
         free(conn);
     }
@@ -375,21 +378,36 @@ static void reset_push(struct sim *sim, struct sim_conn *conn, unsigned end)
 
 /* ---- sending ---- */
 
+/* Returns a reference to the frame as it travels on this link. */
+static struct cluster_frame *frame_pack(struct bus_packer *packer, struct cluster_frame *frame)
+{
+    uint8_t packed[BUS_PACKED_HEAD_MAX + BUS_PACKED_FRAME_MAX];
+    if (!bus_packs(packer, slice_from(frame->bytes, frame->len))) {
+        frame->refs++;
+        return frame;
+    }
+    struct slice body = slice_from(frame->bytes + BUS_HEADER_SIZE, frame->len - BUS_HEADER_SIZE);
+    size_t head_len = bus_pack(packer, frame->bytes, &body, packed);
+    memcpy(packed + head_len, body.data, body.len);
+    return sim_frame_copy(packed, head_len + body.len);
+}
+
 void sim_net_send(struct sim_node *node, cluster_link_id id, struct cluster_frame *frame)
 {
     unsigned end;
     struct sim *sim = node->sim;
     struct sim_conn *conn = conn_find(node, id, &end);
     node->frames_out++;
-    node->bytes_out += frame->len;
     if (!conn || conn->state[end] != END_UP)
         return;
+    frame = frame_pack(&conn->packer[end], frame);
+    node->bytes_out += frame->len;
     if (conn->dead || conn->state[1 - end] == END_GONE) {
+        sim_frame_put(frame);
         reset_push(sim, conn, end);
         return;
     }
     struct sim_segment part = {.frame = frame, .from = 0, .len = frame->len};
-    frame->refs++;
     if (!sim->options.unchecked && sim_chance(sim, 20) && frame->len > 1) {
         part.len = 1 + (uint32_t)rng_below(&sim->rng, frame->len - 1);
         segment_push(sim, conn, 1 - end, part);
@@ -408,17 +426,26 @@ static void frames_take(struct sim *sim, struct sim_conn *conn, unsigned end, st
     struct sim_node *node = conn->node[end];
     enum bus_reason why;
     struct slice frame;
+    uint8_t unpacked[BUS_PACKED_FRAME_MAX];
     for (;;) {
         enum bus_verdict verdict =
             bus_framer_take(&conn->framer[end], &bytes, &limits, &frame, &why);
         if (verdict == BUS_MORE)
             return;
         struct bus_message m;
+        if (verdict == BUS_OK && bus_is_packed(frame.data) && !node->is_stock) {
+            size_t len = bus_unpacked_length(&conn->packer[end], frame, &why);
+            if (len == 0 || !bus_unpack(&conn->packer[end], frame, unpacked))
+                verdict = BUS_CLOSE;
+            frame = slice_from(unpacked, len);
+        }
         if (verdict == BUS_OK)
             verdict = bus_decode(frame, &limits, &m, &why);
         if (verdict != BUS_OK)
             sim_fail(sim, "node %u got a frame that is not valid: %s", node->index,
                      bus_reason_text(why));
+        if (!node->is_stock)
+            bus_packer_note(&conn->packer[end], &m);
         sim_node_frame(node, conn->id[end], frame, &m);
         if (conn->state[end] != END_UP || conn->life[end] != node->life)
             return;

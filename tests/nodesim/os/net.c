@@ -5,7 +5,8 @@
 #include <netinet/in.h>
 #include <poll.h>
 #include <sys/socket.h>
-#include "bus_wire.h"
+#include "bus_pack.h"
+#include "check.h"
 #include "kernel.h"
 
 #define CLIENT_PORT 6379
@@ -25,7 +26,8 @@ struct socket {
     struct host *host, *peer_host;
     uint16_t port, peer_port;
     struct queue unsent, received;
-    struct queue unframed; /* sent, but not yet a whole bus message or observed command */
+    struct queue unframed;      /* sent, but not yet a whole bus message or observed command */
+    struct bus_packer unpacker; /* of the bus messages that it sends */
     bool is_encrypted, has_sent_multi;
     void (*on_peer_send)(void *arg), *watcher;
     uint64_t rto_ns;
@@ -207,16 +209,29 @@ static ssize_t socket_read(struct file *f, void *to, size_t len)
 void (*on_bus_message)(const struct host *from, const struct host *to, const uint8_t *message,
                        size_t len);
 
+static void bus_report(struct socket *s, struct slice message)
+{
+    static uint8_t frame[BUS_PACKED_FRAME_MAX];
+    enum bus_reason why;
+    if (bus_is_packed(message.data)) {
+        size_t len = bus_unpacked_length(&s->unpacker, message, &why);
+        CHECK(len > 0 && bus_unpack(&s->unpacker, message, frame));
+        message = slice_from(frame, len);
+    }
+    on_bus_message(s->host, s->peer_host, message.data, message.len);
+}
+
 static void bus_tap(struct socket *s, const void *bytes, size_t len)
 {
     text_append(&s->unframed.bytes, bytes, len);
     while (queue_len(&s->unframed) >= BUS_LIGHT_SIZE) {
         const uint8_t *message = (uint8_t *)s->unframed.bytes.data + s->unframed.taken;
         len = bus_load32(message + BUS_AT_TOTLEN);
-        s->is_encrypted = memcmp(message, BUS_SIGNATURE, 4) != 0;
+        s->is_encrypted = bus_is_packed(message) && memcmp(message, BUS_PACKED_SIGNATURE, 4) != 0 &&
+                          memcmp(message, BUS_SHORT_SIGNATURE, 4) != 0;
         if (s->is_encrypted || len > queue_len(&s->unframed))
             return;
-        on_bus_message(s->host, s->peer_host, message, len);
+        bus_report(s, slice_from(message, len));
         queue_take(&s->unframed, NULL, len);
     }
 }
