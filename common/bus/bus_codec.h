@@ -218,6 +218,8 @@ struct bus_writer {
 /* The header with the given type; EXT_DATA in mflags is the caller's to set. */
 void bus_write_begin(struct bus_writer *w, uint8_t *buf, size_t size, const struct bus_header *h);
 void bus_write_gossip(struct bus_writer *w, const struct bus_gossip *entry);
+/* Stores an entry outside a message, in BUS_GOSSIP_SIZE bytes that are zero. */
+void bus_gossip_store(uint8_t *at, const struct bus_gossip *entry);
 /* Sets EXT_DATA. */
 void bus_write_extension(struct bus_writer *w, const struct bus_extension *extension);
 void bus_write_fail(struct bus_writer *w, const uint8_t *name);

@@ -77,14 +77,10 @@ void bus_write_light(struct bus_writer *w, uint8_t *buf, size_t size, uint16_t t
     store_front(take(w, BUS_LIGHT_SIZE), type | BUS_LIGHT_BIT);
 }
 
-void bus_write_gossip(struct bus_writer *w, const struct bus_gossip *entry)
+void bus_gossip_store(uint8_t *at, const struct bus_gossip *entry)
 {
-    CHECK(bus_type_is_ping(type_of(w)));
-    CHECK(bus_load16(w->buf + BUS_AT_EXTENSIONS) == 0);
     CHECK(entry->ip.len < BUS_IP_SIZE);
     CHECK_DEBUG(bus_name_valid(entry->name));
-    count_up(w->buf + BUS_AT_COUNT);
-    uint8_t *at = take(w, BUS_GOSSIP_SIZE);
     memcpy(at + BUS_GOSSIP_NAME, entry->name, BUS_NAME_SIZE);
     bus_store32(at + BUS_GOSSIP_PING_SENT, entry->ping_sent_s);
     bus_store32(at + BUS_GOSSIP_PONG_RECEIVED, entry->pong_received_s);
@@ -93,6 +89,14 @@ void bus_write_gossip(struct bus_writer *w, const struct bus_gossip *entry)
     bus_store16(at + BUS_GOSSIP_CPORT, entry->cport);
     bus_store16(at + BUS_GOSSIP_PPORT, entry->pport);
     bus_store16(at + BUS_GOSSIP_FLAGS, entry->flags);
+}
+
+void bus_write_gossip(struct bus_writer *w, const struct bus_gossip *entry)
+{
+    CHECK(bus_type_is_ping(type_of(w)));
+    CHECK(bus_load16(w->buf + BUS_AT_EXTENSIONS) == 0);
+    count_up(w->buf + BUS_AT_COUNT);
+    bus_gossip_store(take(w, BUS_GOSSIP_SIZE), entry);
 }
 
 size_t bus_extension_size(const struct bus_extension *extension)

@@ -37,6 +37,8 @@ static bool peer_extends(const struct bus_message *m)
 
 enum cluster_dialect cluster_peer_dialect(const struct bus_message *m)
 {
+    if (m->header.record_version != 0)
+        return CLUSTER_DIALECT_RECORDS;
     /* Valkey 8.0 shows only the second flag. */
     if (m->header.flags & (BUS_NODE_EXT_SUPPORTED | BUS_NODE_LIGHT_PUBLISH))
         return CLUSTER_DIALECT_VALKEY;
@@ -47,7 +49,9 @@ struct slice cluster_pong_in(const struct cluster_pong *pong, enum cluster_diale
 {
     if (dialect == CLUSTER_DIALECT_PLAIN)
         return slice_from(pong->plain, pong->plain_len);
-    if (dialect == CLUSTER_DIALECT_VALKEY && pong->valkey_len > 0)
+    if (dialect == CLUSTER_DIALECT_RECORDS && pong->bare_len > 0)
+        return slice_from(pong->bare, pong->bare_len);
+    if (dialect >= CLUSTER_DIALECT_VALKEY && pong->valkey_len > 0)
         return slice_from(pong->valkey, pong->valkey_len);
     return slice_from(pong->full, pong->full_len);
 }
@@ -66,9 +70,11 @@ struct cluster_view *cluster_view_alloc(uint32_t node_count, uint32_t move_count
     return view;
 }
 
-struct cluster_pong *cluster_pong_alloc(uint32_t plain_len, uint32_t full_len, uint32_t valkey_len)
+struct cluster_pong *cluster_pong_alloc(uint32_t plain_len, uint32_t full_len, uint32_t valkey_len,
+                                        uint32_t bare_len)
 {
-    struct cluster_pong *pong = must_malloc(sizeof(*pong) + plain_len + full_len + valkey_len);
+    struct cluster_pong *pong =
+        must_malloc(sizeof(*pong) + plain_len + full_len + valkey_len + bare_len);
     pong->exclusive = false;
     pong->plain_len = plain_len;
     pong->full_len = full_len;
@@ -76,6 +82,8 @@ struct cluster_pong *cluster_pong_alloc(uint32_t plain_len, uint32_t full_len, u
     pong->full = pong->plain + plain_len;
     pong->valkey_len = valkey_len;
     pong->valkey = pong->full + full_len;
+    pong->bare_len = bare_len;
+    pong->bare = pong->valkey + valkey_len;
     return pong;
 }
 

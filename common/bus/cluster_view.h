@@ -88,9 +88,11 @@ struct cluster_view {
 
 /* The extensions that a peer understands. It is sent no others. */
 enum cluster_dialect {
-    CLUSTER_DIALECT_PLAIN,  /* HOSTNAME only: Redis 7.0, which logs a warning for any other */
-    CLUSTER_DIALECT_FULL,   /* up to SHARD_ID: later Redis versions, earlier slotwire versions */
-    CLUSTER_DIALECT_VALKEY, /* all: Valkey and slotwire, which show it in their header's flags */
+    CLUSTER_DIALECT_PLAIN,   /* HOSTNAME only: Redis 7.0, which logs a warning for any other */
+    CLUSTER_DIALECT_FULL,    /* up to SHARD_ID: later Redis versions, earlier slotwire versions */
+    CLUSTER_DIALECT_VALKEY,  /* all: Valkey and slotwire, which show it in their header's flags */
+    CLUSTER_DIALECT_RECORDS, /* the same, and no gossip section: its header has a record's version
+                              */
     CLUSTER_DIALECTS,
 };
 
@@ -100,7 +102,8 @@ struct cluster_pong {
     uint64_t version;
     uint32_t plain_len, full_len;
     uint32_t valkey_len;            /* 0: the same as full */
-    uint8_t *plain, *full, *valkey; /* in this object's memory */
+    uint32_t bare_len;              /* for CLUSTER_DIALECT_RECORDS; 0: the same as for Valkey */
+    uint8_t *plain, *full, *valkey, *bare; /* in this object's memory */
     bool exclusive; /* only senders with BUS_MFLAG_VOTERS are answered, so no others can join */
 };
 
@@ -219,7 +222,8 @@ static inline struct slice cluster_pong_for(const struct cluster_pong *pong,
 /* One allocation each; plain free() ends them. */
 struct cluster_view *cluster_view_alloc(uint32_t node_count, uint32_t move_count, size_t text_size,
                                         char **text);
-struct cluster_pong *cluster_pong_alloc(uint32_t plain_len, uint32_t full_len, uint32_t valkey_len);
+struct cluster_pong *cluster_pong_alloc(uint32_t plain_len, uint32_t full_len, uint32_t valkey_len,
+                                        uint32_t bare_len);
 
 /* Exchange what is published; return the old one, to be freed after a grace period (NULL: none).
  * Control thread. */

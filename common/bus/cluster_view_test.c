@@ -134,7 +134,7 @@ static void pong_by_what_the_peer_knows(void **state)
         {true, false, false, true},   /* knows extensions, has none to send */
         {true, false, true, true},    {true, true, true, true},
     };
-    struct cluster_pong *pong = cluster_pong_alloc(10, 20, 30);
+    struct cluster_pong *pong = cluster_pong_alloc(10, 20, 30, 40);
     for (size_t i = 0; i < count_of(rows); i++) {
         uint8_t frame[4096];
         struct bus_writer w;

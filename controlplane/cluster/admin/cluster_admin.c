@@ -108,7 +108,7 @@ static void admin_count_failure_reports(struct cluster *c, const struct cluster_
     if (!n)
         return;
     struct cluster_reply r = {.resp3 = admin->resp3};
-    cluster_reply_integer(&r, cluster_report_count(c, n));
+    cluster_reply_integer(&r, cluster_report_count(c, n) + cluster_accuser_count(c, n));
     cluster_reply_send(c, admin, &r);
 }
 

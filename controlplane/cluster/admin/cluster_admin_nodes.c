@@ -214,6 +214,9 @@ static void reset(struct cluster *c, bool hard)
     cluster_node_rename(c, self, id);
     c->identity_generation = c->generation;
     c->identity_durable = false;
+    /* The new ID is used before its view has settled, and must not show the old one's claims. */
+    c->shown.config_epoch = c->settling_version = 0;
+    memset(c->shown.slots, 0, sizeof(c->shown.slots));
 }
 
 static bool is_running(const struct cluster *c, const struct cluster_node *n, const void *except)

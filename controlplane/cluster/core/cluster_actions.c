@@ -124,8 +124,11 @@ void cluster_ping_on(struct cluster *c, struct cluster_link *link, uint32_t rand
     }
     link->pinged = true;
     cluster_send_take(c, link->id, cluster_build_ping(c, type, n->dialect, random));
+    n->watch.pinged_us = c->now_us;
+    n->watch.has_turn = false;
     if (n->ping_sent_us == 0)
         n->ping_sent_us = cluster_probe_counts_from_us(c, n);
+    cluster_node_wake(c, n);
 }
 
 void cluster_ping(struct cluster *c, struct cluster_node *n, uint32_t random)

@@ -147,6 +147,14 @@ struct cluster_frame *cluster_build_module(struct cluster *c, enum cluster_messa
     return frame_end(frame, &w);
 }
 
+void cluster_payload_append(struct text *out, const void *bytes, size_t len)
+{
+    if (!text_grow(out, len, true))
+        return;
+    memcpy(out->data + out->len, bytes, len);
+    out->len += len;
+}
+
 struct cluster_frame *cluster_build_publish(struct cluster *c, const struct cluster_publish *p)
 {
     struct bus_writer w;
@@ -174,10 +182,9 @@ static uint32_t gossip_pong_s(const struct cluster *c, const struct cluster_node
     return c->node_count > GOSSIP_PONG_NODES ? wall_s(c, n->pong_received_us) : 0;
 }
 
-static void gossip_write(const struct cluster *c, struct bus_writer *w,
-                         const struct cluster_node *n)
+static struct bus_gossip gossip_entry(const struct cluster *c, const struct cluster_node *n)
 {
-    struct bus_gossip entry = {.name = (const uint8_t *)n->id,
+    return (struct bus_gossip){.name = (const uint8_t *)n->id,
                                .ip = slice_str(n->ip),
                                .ping_sent_s = wall_s(c, n->ping_sent_us),
                                .pong_received_s = gossip_pong_s(c, n),
@@ -186,7 +193,21 @@ static void gossip_write(const struct cluster *c, struct bus_writer *w,
                                .pport = n->pport,
                                /* Whom to MEET is our own matter. */
                                .flags = (uint16_t)(n->flags & ~BUS_NODE_MEET)};
+}
+
+static void gossip_write(const struct cluster *c, struct bus_writer *w,
+                         const struct cluster_node *n)
+{
+    struct bus_gossip entry = gossip_entry(c, n);
     bus_write_gossip(w, &entry);
+}
+
+void cluster_gossip_append(const struct cluster *c, const struct cluster_node *n, struct text *out)
+{
+    uint8_t bytes[BUS_GOSSIP_SIZE] = {0};
+    struct bus_gossip entry = gossip_entry(c, n);
+    bus_gossip_store(bytes, &entry);
+    cluster_payload_append(out, bytes, sizeof(bytes));
 }
 
 /* Returns true if the primary of a failed node's shard still suspects it, and has therefore missed
@@ -203,12 +224,14 @@ static bool failure_is_missed(const struct cluster *c, const struct cluster_node
     return false;
 }
 
-static bool gossip_fits(const struct cluster *c, const struct cluster_node *n)
+bool cluster_gossip_fits(const struct cluster *c, const struct cluster_node *n)
 {
     if (n == c->self || n->gossip_mark == c->gossip_sequence)
         return false;
-    if (node_has(n, BUS_NODE_PFAIL | BUS_NODE_HANDSHAKE))
-        return false; /* those in PFAIL are written besides */
+    if (node_has(n, BUS_NODE_HANDSHAKE))
+        return false;
+    if (node_has(n, BUS_NODE_PFAIL))
+        return true;
     /* Its replicas may have missed the FAIL message. */
     if (node_has(n, BUS_NODE_NOADDR))
         return node_has(n, BUS_NODE_FAIL) && n->slot_count > 0;
@@ -235,8 +258,8 @@ static void gossip_section(struct cluster *c, struct bus_writer *w, uint32_t wan
     c->gossip_sequence++;
     for (uint32_t draws = wanted * GOSSIP_DRAWS; draws > 0 && written < wanted; draws--) {
         struct cluster_node *n = c->nodes[rng_below(&c->rng, c->node_count)];
-        if (!gossip_fits(c, n))
-            continue;
+        if (node_has(n, BUS_NODE_PFAIL) || !cluster_gossip_fits(c, n))
+            continue; /* all in PFAIL follow */
         n->gossip_mark = c->gossip_sequence;
         gossip_write(c, w, n);
         written++;
@@ -272,7 +295,7 @@ static unsigned announced_list(const struct cluster *c, enum cluster_dialect dia
     };
     unsigned count = 0;
     for (unsigned i = 0; i < ANNOUNCED_MAX; i++) {
-        bool understood = all[i].type == BUS_EXT_HUMAN_NAME || dialect == CLUSTER_DIALECT_VALKEY;
+        bool understood = all[i].type == BUS_EXT_HUMAN_NAME || dialect >= CLUSTER_DIALECT_VALKEY;
         if (understood && (all[i].text.len > 0 || all[i].port != 0))
             list[count++] = all[i];
     }
@@ -337,9 +360,8 @@ static void extensions_write(const struct cluster *c, struct bus_writer *w,
         forgotten_write(c, w);
 }
 
-static size_t ping_size(const struct cluster *c, uint32_t wanted)
+static size_t ping_size(const struct cluster *c, size_t entries)
 {
-    size_t entries = wanted + c->pfail_count;
     return BUS_SIZE_PING(entries < GOSSIP_MAX ? entries : GOSSIP_MAX) + extensions_size(c);
 }
 
@@ -347,10 +369,12 @@ struct cluster_frame *cluster_build_ping(struct cluster *c, unsigned type,
                                          enum cluster_dialect dialect, uint32_t random)
 {
     struct bus_writer w;
+    bool gossips = dialect != CLUSTER_DIALECT_RECORDS;
     uint32_t wanted = gossip_wanted(c, random);
-    struct cluster_frame *frame =
-        frame_begin(c, &w, ping_size(c, wanted), type, BUS_MFLAG_EXT_DATA);
-    gossip_section(c, &w, wanted);
+    size_t size = ping_size(c, gossips ? wanted + c->pfail_count : 0);
+    struct cluster_frame *frame = frame_begin(c, &w, size, type, BUS_MFLAG_EXT_DATA);
+    if (gossips)
+        gossip_section(c, &w, wanted);
     extensions_write(c, &w, dialect);
     return frame_end(frame, &w);
 }
@@ -367,10 +391,14 @@ struct cluster_pong *cluster_build_pong(struct cluster *c)
     struct cluster_frame *plain = pong_build(c, CLUSTER_DIALECT_PLAIN);
     struct cluster_frame *full = pong_build(c, CLUSTER_DIALECT_FULL);
     struct cluster_frame *valkey = differs ? pong_build(c, CLUSTER_DIALECT_VALKEY) : NULL;
-    struct cluster_pong *pong = cluster_pong_alloc(plain->len, full->len, valkey ? valkey->len : 0);
+    struct cluster_frame *bare = pong_build(c, CLUSTER_DIALECT_RECORDS);
+    struct cluster_pong *pong =
+        cluster_pong_alloc(plain->len, full->len, valkey ? valkey->len : 0, bare->len);
     pong->exclusive = cluster_voters_explicit(c);
     memcpy(pong->plain, plain->bytes, plain->len);
     memcpy(pong->full, full->bytes, full->len);
+    memcpy(pong->bare, bare->bytes, bare->len);
+    cluster_frame_put(bare);
     cluster_frame_put(plain);
     cluster_frame_put(full);
     if (valkey) {

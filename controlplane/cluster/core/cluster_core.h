@@ -175,9 +175,14 @@ enum voter_verdict { VERDICT_UNKNOWN, VERDICT_REACHES, VERDICT_SUSPECTS };
 /* Returns what the voter knows first-hand of n. For another voter, that comes from its record. */
 enum voter_verdict voter_verdict(const struct cluster *c, const struct cluster_node *voter,
                                  const struct cluster_node *n);
+/* Returns the number of other voters whose records list n as a suspect. */
+uint32_t cluster_accuser_count(const struct cluster *c, const struct cluster_node *n);
 /* Raises the version of this node's record. Call it before a header can show the change. urgent:
- * the record is sent to all nodes at the end of the step. */
+ * the record is sent to all nodes at the end of the step, and not at a later TICK. */
 void cluster_record_changed(struct cluster *c, bool urgent);
+/* Hashes of a node's ID, and of that with its record's version. Both are on the wire. */
+uint32_t node_bucket(const struct cluster_node *n, uint32_t count);
+uint64_t node_record_hash(const struct cluster_node *n);
 /* Returns the digest of the known nodes and the versions of their records. It is never 0. */
 uint64_t cluster_records_digest(struct cluster *c);
 
@@ -190,6 +195,8 @@ struct cluster_frame *cluster_build_fail(struct cluster *c, const struct cluster
 struct cluster_frame *cluster_build_update(struct cluster *c, const struct cluster_node *about);
 struct cluster_frame *cluster_build_module(struct cluster *c, enum cluster_message type,
                                            struct slice payload);
+/* Appends bytes to a payload for it, or sets out->failed. */
+void cluster_payload_append(struct text *out, const void *bytes, size_t len);
 /* Returns NULL if memory is short. */
 struct cluster_frame *cluster_build_publish(struct cluster *c, const struct cluster_publish *p);
 /* random: how many nodes besides the PFAIL ones; CLUSTER_GOSSIP_USUAL for a tenth of them. */
@@ -197,22 +204,39 @@ struct cluster_frame *cluster_build_publish(struct cluster *c, const struct clus
 struct cluster_frame *cluster_build_ping(struct cluster *c, unsigned type,
                                          enum cluster_dialect dialect, uint32_t random);
 struct cluster_pong *cluster_build_pong(struct cluster *c);
+/* Returns true if n may be introduced to a peer, and is not marked with c->gossip_sequence. */
+bool cluster_gossip_fits(const struct cluster *c, const struct cluster_node *n);
+/* Appends the gossip entry of n, or sets out->failed. */
+void cluster_gossip_append(const struct cluster *c, const struct cluster_node *n, struct text *out);
+
+/* ---- cluster_watch.c: the heartbeats between nodes with records ---- */
+/* Returns true for a primary with slots, and for a voter. */
+bool node_matters(const struct cluster *c, const struct cluster_node *n);
+/* Returns true if this node exchanges heartbeats with n every cluster_watch_gap_us(). */
+bool node_is_watched(const struct cluster *c, const struct cluster_node *n);
+uint64_t cluster_watch_gap_us(const struct cluster *c);
+/* Chooses the neighbours again if there is news. Called once per TICK. */
+void cluster_watch_tick(struct cluster *c);
+void cluster_watch_on_ping(struct cluster *c, struct cluster_node *n);
+/* As their counterparts in cluster_probe.c, which call them. */
+uint64_t cluster_watch_due_us(const struct cluster *c, const struct cluster_node *n);
+uint64_t cluster_watch_counts_from_us(const struct cluster *c, const struct cluster_node *n);
 
 /* ---- cluster_probe.c: when a node is due for a PING ---- */
 #define CLUSTER_TICK_LONGEST_US (100 * MS)
-/* Ends the calm at the next TICK, for news that publishes no view. */
+/* Ends the calm at the next TICK, and has each pair confirmed, for news that publishes no view. */
 void cluster_probe_unsettle(struct cluster *c);
 /* Updates c->calm. Called once per TICK. */
 void cluster_probe_tick(struct cluster *c);
+/* Returns false if PINGs can wait for the next regular TICK, which saves a wake-up. */
+bool cluster_probe_is_punctual(const struct cluster *c);
 /* Returns when n, which has answered every PING, is due for the next. */
 uint64_t cluster_probe_due_us(const struct cluster *c, const struct cluster_node *n);
 /* At the end of a TICK, returns when the next one is needed unless another event comes first. That
  * is tick_next_us, or later on a calm arbiter that waits for nothing. */
 uint64_t cluster_probe_rest_until_us(const struct cluster *c);
 /* Returns the time, now or earlier, from which the timeout of a PING that is sent to n now counts.
- * It is earlier only after a calm gap, and only where a failover waits for the timeout: between
- * voters, and at a replica, which collects the reports of Redis and Valkey voters on its primary.
- */
+ * It is earlier only for a watched node or an arbiter, after a long gap. */
 uint64_t cluster_probe_counts_from_us(const struct cluster *c, const struct cluster_node *n);
 /* Returns by how much that time can precede the PING if either node is an arbiter, or else 0. */
 uint64_t cluster_probe_arbiter_lead_us(const struct cluster *c, const struct cluster_node *n);

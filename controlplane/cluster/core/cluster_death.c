@@ -22,6 +22,8 @@ void cluster_death_note(struct cluster *c, struct cluster_node *n)
     n->died_us = c->now_us;
     cluster_log(c, LOG_LEVEL_NOTICE, "The process of node %s has died", n->id);
     cluster_probe_unsettle(c);
+    if (n->ping_sent_us == 0)
+        n->ping_sent_us = c->now_us; /* it ran until now, so the timeout is not backdated */
     cluster_node_wake(c, n);
     cluster_ping(c, n, 0);
 }

@@ -1,8 +1,10 @@
-/* Decides when each node is due for its next PING (docs/internals/cluster-rules.md, 9; ADR 24).
+/* Decides when each node is due for its next PING (docs/internals/cluster-rules.md, 9). Pairs of
+ * nodes with records follow cluster_watch.c.
  *
- * While the cluster changes, or a node may have failed, every node is probed at the short
- * interval. A calm cluster probes less often. So that this delays no failover, the timeout then
- * counts from the moment at which the short interval would have sent the PING.
+ * Redis, Valkey and older slotwire nodes learn news only from PINGs (ADR 24). While the cluster
+ * changes, or a node may have failed, they are probed at the short interval. A calm cluster probes
+ * less often. So that this delays no failover, the timeout then counts from the moment at which the
+ * short interval would have sent the PING.
  *
  * An arbiter may be a small machine far away. It exchanges few PINGs whatever the node timeout is,
  * and between it and another node the timeout counts from the last message. Its reports therefore
@@ -52,28 +54,25 @@ static uint64_t arbiter_gap_us(const struct cluster *c)
     return smaller(cluster_timeout_us(c) / ARBITER_GAP_PART, OTHER_GAP_LONGEST_US);
 }
 
-static bool matters(const struct cluster *c, const struct cluster_node *n)
-{
-    return node_has_slots(n) || node_votes(c, n);
-}
-
-/* True if a failover of n, or this node's minority rule, would wait for its timeout. */
-static bool is_watched(const struct cluster *c, const struct cluster_node *n)
-{
-    return (matters(c, c->self) && matters(c, n)) || n == c->self->primary;
-}
-
-void cluster_probe_unsettle(struct cluster *c)
+static void calm_end(struct cluster *c)
 {
     c->calm_from_us = c->now_us + CALM_AFTER_US;
 }
 
+void cluster_probe_unsettle(struct cluster *c)
+{
+    calm_end(c);
+    c->watch.has_news = true;
+}
+
 void cluster_probe_tick(struct cluster *c)
 {
-    bool unsettled = !c->ok || c->stalled || c->pfail_count > 0 || c->handshake_count > 0;
-    if (unsettled || c->view_version != c->calm_view_version)
+    if (!c->ok || c->stalled || c->pfail_count > 0 || c->handshake_count > 0)
+        calm_end(c);
+    if (c->view_version != c->calm_view_version)
         cluster_probe_unsettle(c);
     c->calm_view_version = c->view_version;
+    cluster_watch_tick(c);
     bool saves =
         c->self->arbiter || voter_gap_us(c) > short_interval_us(c) + CLUSTER_TICK_LONGEST_US;
     bool was_calm = c->calm;
@@ -84,23 +83,35 @@ void cluster_probe_tick(struct cluster *c)
         cluster_node_wake(c, NULL);
 }
 
+bool cluster_probe_is_punctual(const struct cluster *c)
+{
+    if (c->watch.has_foreigners && !c->calm)
+        return true;
+    return !c->self->arbiter && cluster_watch_gap_us(c) < CLUSTER_TICK_LONGEST_US;
+}
+
 static uint64_t derived_due_us(const struct cluster *c, const struct cluster_node *n)
 {
     /* The arbiter starts the exchange, so that it wakes up once for all nodes. The others rarely
      * check their own links to it. */
-    if (n->arbiter || (c->self->arbiter && c->calm)) {
+    if (n->arbiter || (c->self->arbiter && (c->calm || node_has_records(n)))) {
         uint64_t own_us = larger(cluster_timeout_us(c) / OTHER_GAP_PART, OTHER_GAP_LONGEST_US);
         uint64_t gap_us = arbiter_gap_us(c) + (n->arbiter ? CLUSTER_TICK_LONGEST_US : 0);
         return smaller(n->pong_received_us + own_us, n->data_received_us + gap_us);
     }
-    if (!c->calm || (n == c->self->primary && c->config.limits_lag))
-        return n->pong_received_us + short_interval_us(c);
+    bool limits_lag = n == c->self->primary && c->config.limits_lag;
+    uint64_t soon_us = n->pong_received_us + short_interval_us(c);
+    if (node_has_records(n))
+        return smaller(cluster_watch_due_us(c, n), limits_lag ? soon_us : UINT64_MAX);
+    if (!c->calm || limits_lag)
+        return soon_us;
     uint64_t due_us = n->pong_received_us + other_gap_us(c);
-    if (!is_watched(c, n))
+    if (!node_is_watched(c, n))
         return due_us;
     /* One exchange shows each side that the other is alive. Of two voters, the one with the
      * smaller ID starts it, and the other steps in only if it is a TICK late. */
-    bool starts = n == c->self->primary || memcmp(c->self->id, n->id, BUS_NAME_SIZE) < 0;
+    bool starts = n->primary == c->self || n == c->self->primary ||
+                  memcmp(c->self->id, n->id, BUS_NAME_SIZE) < 0;
     uint64_t gap_us = voter_gap_us(c) + (starts ? 0 : CLUSTER_TICK_LONGEST_US);
     return smaller(due_us, n->data_received_us + gap_us);
 }
@@ -140,7 +151,9 @@ uint64_t cluster_probe_counts_from_us(const struct cluster *c, const struct clus
     uint64_t lead_us = cluster_probe_arbiter_lead_us(c, n);
     if (lead_us != 0 && n->data_received_us != 0)
         return c->now_us - smaller(c->now_us - n->data_received_us, lead_us);
-    if (!is_watched(c, n))
+    if (node_has_records(n))
+        return cluster_watch_counts_from_us(c, n);
+    if (!node_is_watched(c, n))
         return c->now_us;
     /* The first PINGs after a calm period end a long gap too. */
     if (c->calm_seen_us == 0 || c->calm_seen_us + CLUSTER_TICK_LONGEST_US < n->data_received_us)

@@ -1,4 +1,4 @@
-/* A calm cluster sends few PINGs, and detects a failure no later than a busy one. */
+/* An idle cluster sends few PINGs, and detects a failure no later than a busy one. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -40,7 +40,7 @@ static void calm_cluster_sends_few_pings(void **state)
     test_net_run(net, 10000);
     for (unsigned i = 0; i < NODES; i++) {
         unsigned per_second = pings[i] / 10;
-        assert_in_range(per_second, i < PRIMARIES ? 8 : 5, i < PRIMARIES ? 11 : 7);
+        assert_in_range(per_second, i < PRIMARIES ? 8 : 4, i < PRIMARIES ? 11 : 5);
     }
     test_net_free(net);
 }
@@ -122,7 +122,7 @@ static void ping_interval_only_adds_pings(void **state)
 {
     static const struct {
         uint32_t interval_ms, least, most;
-    } rows[] = {{0, 3, 5}, {UINT32_MAX, 3, 5}, {500, 16, 21}, {1, 49, 101}};
+    } rows[] = {{0, 2, 3}, {UINT32_MAX, 2, 3}, {500, 16, 21}, {1, 49, 101}};
     struct test_net *net = calm_cluster(3);
     struct cluster_config config = *test_net_config(net, PRIMARIES);
     unsigned pings = 0;

@@ -7,7 +7,7 @@ struct cluster_link *cluster_link_to(const struct cluster_node *n)
     if (n->link && n->link->up)
         return n->link;
     /* A link that the peer has given up during a cut stays open at this end. */
-    bool usable = n->records.header_version != 0 && !n->suspected;
+    bool usable = node_has_records(n) && !n->suspected;
     return usable ? n->inbound : NULL;
 }
 
@@ -46,12 +46,23 @@ enum voter_verdict voter_verdict(const struct cluster *c, const struct cluster_n
     return known ? VERDICT_REACHES : VERDICT_UNKNOWN;
 }
 
+uint32_t cluster_accuser_count(const struct cluster *c, const struct cluster_node *n)
+{
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < c->node_count; i++) {
+        const struct cluster_node *voter = c->nodes[i];
+        count += voter != c->self && node_votes(c, voter) &&
+                 voter_verdict(c, voter, n) == VERDICT_SUSPECTS;
+    }
+    return count;
+}
+
 void cluster_record_changed(struct cluster *c, bool urgent)
 {
     struct records *r = &c->records;
     if (r->version < RECORD_VERSION_SPENT)
         r->version++;
-    r->outdated = true;
+    r->outdated = r->unsent = true;
     r->urgent |= urgent;
     c->pong_want = CLUSTER_WANT_NOW;
 }
@@ -64,6 +75,16 @@ static uint64_t mix(uint64_t x)
     return x ^ x >> 31;
 }
 
+uint32_t node_bucket(const struct cluster_node *n, uint32_t count)
+{
+    return (uint32_t)(mix(node_digest(n)) % count);
+}
+
+uint64_t node_record_hash(const struct cluster_node *n)
+{
+    return mix(mix(node_digest(n)) + n->records.view.version);
+}
+
 uint64_t cluster_records_digest(struct cluster *c)
 {
     if (c->records.digest != 0)
@@ -72,7 +93,7 @@ uint64_t cluster_records_digest(struct cluster *c)
     for (uint32_t i = 0; i < c->node_count; i++) {
         const struct cluster_node *n = c->nodes[i];
         if (!node_has(n, BUS_NODE_HANDSHAKE))
-            sum += mix(mix(node_digest(n)) + n->records.view.version);
+            sum += node_record_hash(n) << 1;
     }
     c->records.digest = sum | 1;
     return c->records.digest;

@@ -427,7 +427,7 @@ static bool failure_is_stale(const struct cluster *c)
     if (node_has_resigned(c, primary))
         return false;
     return sync_primary_leads(c) && c->sync.follow.heard_us > primary->fail_us &&
-           primary->report_count == 0;
+           primary->report_count == 0 && cluster_accuser_count(c, primary) == 0;
 }
 
 static void waiting_advance(struct cluster *c)

@@ -186,6 +186,7 @@ void cluster_fail_learnt(struct cluster *c, struct cluster_node *n, const struct
     /* The message may have overtaken the records, and its quorum may include voters without any. */
     if (failure_is_refuted(c, n)) {
         n->records.fail_ignored_us = c->now_us;
+        c->watch.has_news = true;
         return;
     }
     cluster_log(c, LOG_LEVEL_NOTICE,
@@ -253,7 +254,8 @@ void cluster_failure_review(struct cluster *c)
         struct cluster_node *n = c->nodes[i];
         if (n->slot_count > 0 || n == c->self->primary)
             cluster_failure_refute(c, n);
-        if (n->suspected || n->records.is_accused || n == c->self->primary)
+        bool is_doubted = n->records.is_accused || n->records.fail_ignored_us != 0;
+        if (n->suspected || is_doubted || n == c->self->primary)
             cluster_fail_if_majority(c, n);
         n->records.is_accused = false;
     }

@@ -122,10 +122,12 @@ void cluster_gossip_take(struct cluster *c, struct cluster_node *sender,
         }
         if (n == c->self || n == sender || node_has(n, BUS_NODE_HANDSHAKE))
             continue;
-        gossip_report(c, sender, n, entry.flags);
+        if (!node_has_records(sender))
+            gossip_report(c, sender, n, entry.flags);
         if (!(entry.flags & (BUS_NODE_PFAIL | BUS_NODE_FAIL)) && entry.ping_sent_s == 0)
             cluster_failure_doubt(c, n);
-        gossip_pong_time(c, n, &entry);
+        if (!node_has_records(n))
+            gossip_pong_time(c, n, &entry);
         gossip_address(c, n, &entry);
     }
     c->counts.gossip_refused += i.rejected;

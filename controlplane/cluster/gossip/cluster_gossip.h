@@ -16,6 +16,18 @@ bool cluster_stall_pending(const struct cluster *c);
 /* A suspicion is new: tell the primaries now. */
 void cluster_spread_suspicion(struct cluster *c);
 
+/* ---- cluster_alert.c: missed heartbeats, and PINGs after news ---- */
+/* Returns when the unanswered PING to n counts as a missed heartbeat, or UINT64_MAX if that would
+ * have no effect. */
+uint64_t cluster_alert_due_us(const struct cluster *c, const struct cluster_node *n);
+void cluster_alert_raise(struct cluster *c, struct cluster_node *n);
+cluster_message_handler cluster_alert_take;
+void cluster_alert_tick(struct cluster *c);
+
+/* ---- cluster_members.c: addresses, between nodes with records ---- */
+cluster_message_handler cluster_addresses_take, cluster_query_take;
+void cluster_members_tick(struct cluster *c);
+
 /* ---- cluster_gossip.c ---- */
 void cluster_gossip_take(struct cluster *c, struct cluster_node *sender,
                          const struct bus_message *m);
@@ -62,7 +74,7 @@ void cluster_forgotten_expire(struct cluster *c);
 
 /* ---- cluster_failure.c: reports, PFAIL, FAIL ---- */
 bool cluster_report_add(struct cluster *c, struct cluster_node *n, struct cluster_node *by);
-/* Of primaries with slots, younger than two node timeouts. */
+/* Of voters without records, younger than two node timeouts. */
 uint32_t cluster_report_count(const struct cluster *c, const struct cluster_node *n);
 void cluster_suspect(struct cluster *c, struct cluster_node *n);
 /* PFAIL becomes FAIL when a majority says so; tells everybody then. */

@@ -220,6 +220,7 @@ static void handshake_done(struct cluster *c, struct cluster_node *n, const stru
     n->flags &= (uint16_t)~BUS_NODE_HANDSHAKE;
     n->flags |= m->header.replica_of ? BUS_NODE_SLAVE : BUS_NODE_MASTER;
     c->handshake_count--;
+    n->records.is_newcomer = c->records.has_newcomers = true;
     cluster_log(c, LOG_LEVEL_DEBUG, "Handshake with node %s completed.", n->id);
     cluster_persist_soon(c);
     c->view_want = CLUSTER_WANT_NOW;
@@ -361,7 +362,7 @@ void cluster_extensions_take(struct cluster *c, struct cluster_node *sender,
         } else if (extension.type == BUS_EXT_FORGOTTEN) {
             cluster_forgotten_hear(c, sender, extension.name, extension.ttl_s);
         } else if (extension.type == BUS_EXT_HUMAN_NAME ||
-                   sender->dialect == CLUSTER_DIALECT_VALKEY) {
+                   sender->dialect >= CLUSTER_DIALECT_VALKEY) {
             announced_take(&announced, &extension);
         }
     }

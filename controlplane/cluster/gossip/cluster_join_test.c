@@ -531,6 +531,7 @@ static void small_clusters_ask_for_themselves(void **state)
     struct test_net *net = test_net_new(4, 17);
     unsigned entries = 0;
     test_net_watch(net, gossip_tells_no_pong, &entries);
+    test_net_without_records(net, 3);
     test_net_join(net);
     test_net_run(net, 2000);
     assert_true(entries > 100);

@@ -1,7 +1,7 @@
 /* When we PING whom. Every node is asked again as soon as cluster_probe.c finds that it is
- * due; beside that the next one in the order of ids every ring interval, so that every pair
- * compares what it knows within nodes × interval whatever gossip spares. The oldest unanswered PING
- * counts: later ones never make a dead node look alive. */
+ * due; beside that the next one without records in the order of ids every ring interval, so that
+ * such a pair compares what it knows within nodes × interval whatever gossip spares. The oldest
+ * unanswered PING counts: later ones never make a dead node look alive. */
 #include <string.h>
 #include "cluster_gossip.h"
 #include "cluster_records.h"
@@ -54,7 +54,7 @@ static void suspicion_tick(struct cluster *c)
         if (!node_votes(c, n) || n == c->self)
             continue;
         primaries++;
-        if (suspicion_is_ours(c) && !node_has(n, BUS_NODE_HANDSHAKE) && !node_record_is_current(n))
+        if (suspicion_is_ours(c) && !node_has(n, BUS_NODE_HANDSHAKE) && !node_has_records(n))
             cluster_ping(c, n, 0);
     }
     c->suspicion_due_us = c->now_us + (primaries > 100 ? primaries * MS : SUSPICION_US);
@@ -64,7 +64,8 @@ static void suspicion_tick(struct cluster *c)
 /* The first linked node after ring_id in the order of ids. */
 static void ring_tick(struct cluster *c)
 {
-    if (c->config.spread == CLUSTER_SPREAD_RUMOUR || c->now_us < c->ring_due_us)
+    if (c->config.spread == CLUSTER_SPREAD_RUMOUR || !c->watch.has_foreigners ||
+        c->now_us < c->ring_due_us)
         return;
     uint64_t interval_us = RING_ROUND_US / c->node_count;
     c->ring_due_us = c->now_us + (interval_us > RING_SHORTEST_US ? interval_us : RING_SHORTEST_US);
@@ -74,7 +75,8 @@ static void ring_tick(struct cluster *c)
         if (!cluster_link_to(n) || node_has(n, BUS_NODE_HANDSHAKE))
             continue;
         memcpy(c->ring_id, n->id, sizeof(c->ring_id));
-        cluster_ping(c, n, CLUSTER_GOSSIP_USUAL);
+        if (!node_has_records(n))
+            cluster_ping(c, n, CLUSTER_GOSSIP_USUAL);
         return;
     }
 }
@@ -144,11 +146,21 @@ static bool is_gone(struct cluster *c, struct cluster_node *n)
     return false;
 }
 
-/* In a calm cluster a PING waits for the next regular TICK, which saves a wake-up. */
 static void probe_later(struct cluster *c, uint64_t at_us)
 {
-    if (!c->calm)
-        due(c, at_us);
+    if (at_us < c->tick_next_us && cluster_probe_is_punctual(c))
+        c->tick_next_us = at_us;
+}
+
+static void miss_check(struct cluster *c, struct cluster_node *n)
+{
+    if (c->now_us >= cluster_alert_due_us(c, n))
+        life_look(c, n);
+    uint64_t alert_us = cluster_alert_due_us(c, n);
+    if (c->now_us >= alert_us)
+        cluster_alert_raise(c, n);
+    else
+        due(c, alert_us);
 }
 
 static void node_tick(struct cluster *c, struct cluster_node *n)
@@ -165,13 +177,13 @@ static void node_tick(struct cluster *c, struct cluster_node *n)
     }
     if (n->ping_sent_us == 0 || n->suspected)
         return;
+    miss_check(c, n);
     if (is_gone(c, n))
         cluster_suspect(c, n);
 }
 
 /* Nearly all nodes of a large cluster have answered their last PING: until the next one is due
- * there is nothing to do about them, whatever happens meanwhile. An unanswered PING of a later
- * moment is looked at half a timeout after it at the earliest, and the interval is no longer. */
+ * there is nothing to do about them. */
 static void nodes_tick(struct cluster *c)
 {
     cluster_probe_tick(c);
@@ -262,7 +274,10 @@ void cluster_gossip_tick(struct cluster *c, bool stalled_now)
         cluster_fail_if_majority(c, c->nodes[i]);
     suspicion_tick(c);
     ring_tick(c);
+    cluster_alert_tick(c);
+    cluster_members_tick(c);
     cluster_role_tick(c);
     records_tick(c);
+    exchange_tick(c);
     cluster_failure_review(c);
 }

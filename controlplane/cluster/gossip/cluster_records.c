@@ -3,19 +3,14 @@
 #include <string.h>
 #include "cluster_gossip.h"
 
-#define COMPARE_SHORTEST_US (100 * MS)
-#define COMPARE_NODE_US MS
-#define REPORTS_NODE_US MS /* between two broadcasts of new suspects, for each known node */
-#define ANSWER_US (50 * MS)
-#define ANSWER_BYTES (256u << 10)
+#define BROADCAST_NODE_US MS /* between two broadcasts of one kind, for each known node */
 #define RETRY_US (200 * MS)
 #define RETRY_TIMEOUTS 2 /* longer than a late header is doubted */
-#define VERSION_ENTRY_SIZE (BUS_NAME_SIZE + 8)
 
 bool records_is_message(const struct bus_message *m)
 {
     return m->header.type == BUS_MODULE && m->module.id == CLUSTER_MODULE_ID &&
-           m->module.type >= RECORDS_VERSIONS && m->module.type <= RECORDS;
+           m->module.type >= RECORDS_SUMS && m->module.type <= NODE_ALERT;
 }
 
 /* Returns false if memory is short. The digests then still differ, so the record comes again. */
@@ -35,6 +30,7 @@ static bool store(struct cluster *c, struct cluster_node *n, struct slice encode
     n->records.view = view;
     c->records.digest = 0;
     c->records.review = true;
+    c->watch.has_news = true;
     return true;
 }
 
@@ -94,12 +90,12 @@ static void own_encode(const struct cluster *c, struct text *out)
     free(suspects.data);
 }
 
-static void own_broadcast(struct cluster *c)
+void records_broadcast(struct cluster *c, enum cluster_message type, struct slice payload)
 {
-    struct cluster_frame *frame = cluster_build_module(c, RECORDS, c->self->records.view.encoded);
+    struct cluster_frame *frame = cluster_build_module(c, type, payload);
     for (uint32_t i = 0; i < c->node_count; i++) {
         const struct cluster_link *link = cluster_link_to(c->nodes[i]);
-        if (link && c->nodes[i]->records.header_version != 0)
+        if (link && node_has_records(c->nodes[i]))
             cluster_send(c, link->id, frame);
     }
     cluster_frame_put(frame);
@@ -110,17 +106,17 @@ void records_flush(struct cluster *c)
     struct records *r = &c->records;
     /* A file of Redis 7.0 has no shard ID, and a replica's may name no primary. */
     bool describable = c->shown.shard_id[0] && (c->shown.primary || c->shown.primary_id[0]);
-    if (!r->outdated || !describable)
+    if (r->outdated && describable) {
+        struct text text = {0};
+        own_encode(c, &text);
+        r->outdated = text.failed || !store(c, c->self, slice_from(text.data, text.len));
+        free(text.data);
+    }
+    if (r->outdated || !r->urgent)
         return;
-    struct text text = {0};
-    own_encode(c, &text);
-    r->outdated = text.failed || !store(c, c->self, slice_from(text.data, text.len));
-    free(text.data);
-    if (r->outdated)
-        return;
-    if (r->urgent && c->config.spread != CLUSTER_SPREAD_RING)
-        own_broadcast(c);
-    r->urgent = false;
+    if (c->config.spread != CLUSTER_SPREAD_RING)
+        records_broadcast(c, RECORDS, c->self->records.view.encoded);
+    r->urgent = r->unsent = false;
 }
 
 /* Versions start at the wall clock, which may have been ahead in an earlier run. */
@@ -289,8 +285,11 @@ void records_tick(struct cluster *c)
         cluster_record_changed(c, changed & NODE_RECORD_RESIGNED);
     if (r->reports_due && c->now_us >= r->reports_us) {
         r->reports_due = false;
-        r->reports_us = c->now_us + c->node_count * REPORTS_NODE_US;
-        cluster_record_changed(c, true);
+        r->reports_us = c->now_us + c->node_count * BROADCAST_NODE_US;
+        r->urgent = true;
+    } else if (r->unsent && c->now_us >= r->send_us) {
+        r->send_us = c->now_us + c->node_count * BROADCAST_NODE_US;
+        r->urgent = true;
     }
     if (r->reports_due && r->reports_us < c->tick_next_us)
         c->tick_next_us = r->reports_us;
@@ -301,6 +300,8 @@ void records_tick(struct cluster *c)
 void records_on_header(struct cluster *c, struct cluster_node *sender, const struct bus_header *h)
 {
     struct records_peer *p = &sender->records;
+    c->watch.has_news |= (p->header_version != 0) != (h->record_version != 0);
+    c->records.review |= p->header_version != h->record_version; /* its verdicts may be outdated */
     p->header_version = h->record_version;
     p->unable = h->record_version == 0;
     if (!p->unable || !p->bytes)
@@ -311,47 +312,16 @@ void records_on_header(struct cluster *c, struct cluster_node *sender, const str
     c->records.review = true;
 }
 
-/* ---- the exchange ---- */
-
-static void versions_send(struct cluster *c, const struct cluster_node *to,
-                          enum cluster_message type)
+bool records_version_take(struct cluster *c, struct cluster_node *n, uint64_t version)
 {
-    uint8_t *entries = malloc((size_t)c->node_count * VERSION_ENTRY_SIZE);
-    size_t len = 0;
-    if (!entries)
-        return;
-    for (uint32_t i = 0; i < c->node_count; i++) {
-        const struct cluster_node *n = c->nodes[i];
-        if (node_has(n, BUS_NODE_HANDSHAKE))
-            continue;
-        memcpy(entries + len, n->id, BUS_NAME_SIZE);
-        bus_store64(entries + len + BUS_NAME_SIZE, n->records.view.version);
-        len += VERSION_ENTRY_SIZE;
-    }
-    cluster_message_send(c, to, type, slice_from(entries, len));
-    free(entries);
-}
-
-void records_on_ping(struct cluster *c, struct cluster_node *sender, const struct bus_header *h)
-{
-    struct records_peer *p = &sender->records;
-    if (h->records_digest == 0 || c->now_us < c->records.compare_us || !cluster_link_to(sender))
-        return;
-    uint64_t ours = cluster_records_digest(c), pair = h->records_digest - ours;
-    bool fruitless = pair == p->compared && c->now_us - p->compared_us < cluster_timeout_us(c);
-    if (h->records_digest == ours || fruitless)
-        return;
-    uint64_t pause_us = c->node_count * COMPARE_NODE_US;
-    c->records.compare_us =
-        c->now_us + (pause_us > COMPARE_SHORTEST_US ? pause_us : COMPARE_SHORTEST_US);
-    p->compared = pair;
-    p->compared_us = c->now_us;
-    versions_send(c, sender, RECORDS_VERSIONS);
+    if (n == c->self)
+        own_version_heard(c, version);
+    return version < BUS_RECORD_VERSION_LIMIT && version_suffices(c, n, version);
 }
 
 /* An outdated record, or that of a node that may be dead, keeps only the slots that this node still
  * assigns to it. An operator may have given the others away without a greater epoch. */
-static void record_append(const struct cluster *c, const struct cluster_node *n, struct text *out)
+void records_append(const struct cluster *c, const struct cluster_node *n, struct text *out)
 {
     uint8_t slots[BUS_SLOTS_SIZE];
     node_record_slots(&n->records.view, slots);
@@ -363,41 +333,4 @@ static void record_append(const struct cluster *c, const struct cluster_node *n,
                          owner && owner == (n->records.view.primary_id ? n->primary : n));
         }
     node_record_encode(out, &n->records.view, slots);
-}
-
-void records_versions_take(struct cluster *c, struct cluster_node *sender,
-                           const struct bus_message *m)
-{
-    struct slice entries = m->module.payload;
-    bool asks_back = m->module.type == RECORDS_VERSIONS, differs = false;
-    uint64_t *answered_us = &sender->records.answered_us[asks_back];
-    if (entries.len % VERSION_ENTRY_SIZE != 0 ||
-        entries.len > CLUSTER_NODES_MAX * VERSION_ENTRY_SIZE) {
-        c->counts.gossip_refused++;
-        return;
-    }
-    if (*answered_us != 0 && c->now_us - *answered_us < ANSWER_US)
-        return;
-    *answered_us = c->now_us;
-    struct text newer = {0};
-    for (size_t at = 0; at < entries.len; at += VERSION_ENTRY_SIZE) {
-        struct cluster_node *n = cluster_member_find(c, entries.data + at);
-        uint64_t version = bus_load64(entries.data + at + BUS_NAME_SIZE);
-        if (n == c->self)
-            own_version_heard(c, version);
-        if (!n)
-            continue;
-        if (version < n->records.view.version && !n->records.bytes)
-            differs = true; /* the peer can take only the version, from this node's list */
-        if (version < BUS_RECORD_VERSION_LIMIT && version_suffices(c, n, version))
-            continue;
-        differs |= n != c->self && version > n->records.view.version;
-        if (n->records.bytes && version < n->records.view.version && newer.len < ANSWER_BYTES)
-            record_append(c, n, &newer);
-    }
-    if (newer.len > 0 && !newer.failed)
-        cluster_message_send(c, sender, RECORDS, slice_from(newer.data, newer.len));
-    free(newer.data);
-    if (differs && asks_back)
-        versions_send(c, sender, RECORDS_VERSIONS_BACK);
 }

@@ -9,7 +9,8 @@ static unsigned exchanged;                /* messages of the exchange */
 
 static bool passes(void *ctx, unsigned from, unsigned to, const struct bus_message *m)
 {
-    exchanged += records_is_message(m);
+    exchanged +=
+        m->header.type == BUS_MODULE && m->module.type >= RECORDS_SUMS && m->module.type <= RECORDS;
     return !(cuts[from] >> to & 1) && !(cuts[to] >> from & 1);
 }
 
@@ -79,8 +80,8 @@ static void digests_that_never_agree_cause_little_traffic(void **state)
     test_net_run(net, 5000);
     exchanged = 0;
     test_net_run(net, 10000);
-    /* Three pairs repeat an exchange of up to four messages, both ways, once per node timeout. */
-    assert_in_range(exchanged, 1, 3 * 4 * 2 * 11);
+    /* Three pairs repeat an exchange of up to five messages, both ways, with growing pauses. */
+    assert_in_range(exchanged, 1, 3 * 5 * 2 * 2);
 }
 
 static void news_travels_along_a_chain(void **state)

@@ -16,6 +16,7 @@
 #include "rng.h"
 #include "sync_state.h"
 #include "voters_state.h"
+#include "watch_state.h"
 
 #define MS 1000ull
 #define SECOND 1000000ull
@@ -70,6 +71,7 @@ struct cluster_node {
     uint64_t succession;            /* which one that was of all that we saw */
     struct cluster_report *reports;
     uint32_t report_size;
+    struct watch_peer watch;
     struct records_peer records;
     struct election_node election;
     struct handover_peer handover;
@@ -197,7 +199,8 @@ struct cluster {
     uint64_t view_version, view_settled, settling_version; /* 0: nothing is settling */
     enum cluster_want view_want, pong_want;
     bool broadcast_want;                            /* PONG to all at the end of the step */
-    uint64_t pong_version, pong_used, pong_turn_us; /* other gossip in it, not before */
+    uint64_t pong_version, pong_built_us;
+    uint64_t pong_stale_us; /* it has been used, and is built again from then on; 0: unused */
     char following_id[BUS_NAME_SIZE + 1];           /* last REPLICATE; empty: none */
     char following_ip[BUS_IP_SIZE];
     uint16_t following_port;
@@ -227,6 +230,7 @@ struct cluster {
     uint64_t calm_seen_us; /* the last TICK at which it was calm; 0: none */
     bool rests;            /* TICKs before tick_due_us are skipped, until any event comes */
 
+    struct watch watch;
     struct records records;
     struct election election;
     struct slot_jobs jobs;
@@ -339,6 +343,12 @@ static inline bool node_has_slots(const struct cluster_node *n)
 static inline uint64_t node_shard_epoch(const struct cluster_node *n)
 {
     return n->primary ? n->primary->config_epoch : n->config_epoch;
+}
+
+/* Returns true if the last header of another node had a record's version. */
+static inline bool node_has_records(const struct cluster_node *n)
+{
+    return n->records.header_version != 0;
 }
 
 static inline bool node_record_says(const struct cluster_node *n, enum node_record_flags flag)

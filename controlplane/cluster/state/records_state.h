@@ -2,6 +2,8 @@
 #pragma once
 #include "node_record.h"
 
+enum records_answer { ANSWER_SUMS, ANSWER_VERSIONS, ANSWER_VERSIONS_BACK, ANSWER_QUERY, ANSWERS };
+
 /* Of each node, this one included. */
 struct records_peer {
     uint8_t *bytes;           /* the newest record that this node has, encoded; NULL: none */
@@ -13,9 +15,13 @@ struct records_peer {
     bool is_accused;          /* a record has listed it since the last review */
     uint64_t fail_ignored_us; /* when a FAIL message about it was last refuted; 0: none counts */
     uint64_t retry_until_us;  /* a relayed record is applied again until then */
-    /* The two digests of the last exchange that this node has started with it, and when. */
+    uint64_t digest;          /* in its last PING */
+    /* The difference of the digests at the last exchange that this node has started, and when. */
     uint64_t compared, compared_us;
-    uint64_t answered_us[2]; /* when this node last answered each kind of its versions */
+    uint64_t answered_us[ANSWERS]; /* when this node last sent it each kind of answer */
+    uint8_t repeats;               /* of exchanges that have left that difference unchanged */
+    bool differs;                  /* an exchange with it waits for the rate limit */
+    bool is_newcomer;              /* it has completed a handshake, and is yet to be announced */
 };
 
 struct records {
@@ -29,5 +35,11 @@ struct records {
     /* This voter has a new suspect, which all nodes are told of, but not before that time. */
     bool reports_due;
     uint64_t reports_us;
+    /* The record has changed since it was last sent to all nodes; it is not sent before that time.
+     */
+    bool unsent;
+    uint64_t send_us;
+    bool differs, has_newcomers;   /* as for some peer */
+    uint64_t query_us;             /* the next query for missing nodes */
     uint64_t compare_us, retry_us; /* the next exchange; the next retry of relayed records */
 };

@@ -150,8 +150,10 @@ static void replication_take(struct cluster *c, const struct cluster_replication
         c->replication.offset = 0;
     c->self->offset = c->replication.offset;
     /* Other nodes offer a replica to readers only once they have seen an offset above 0. */
-    if (had_data != (cluster_offset_told(c) > 0))
+    if (had_data != (cluster_offset_told(c) > 0)) {
         cluster_probe_unsettle(c);
+        c->broadcast_want = true;
+    }
     election_on_replication(c);
 }
 
@@ -167,12 +169,8 @@ static void tick(struct cluster *c)
     cluster_health_update(c);
     if (c->view_want == CLUSTER_WANT_TICK)
         c->view_want = CLUSTER_WANT_NOW;
-    /* Other nodes in the next answers, if there were any since. */
-    if (c->pong_used > 0 && c->now_us >= c->pong_turn_us) {
+    if (c->pong_stale_us != 0 && c->now_us >= c->pong_stale_us)
         c->pong_want = CLUSTER_WANT_NOW;
-        c->pong_turn_us = c->now_us + CLUSTER_TICK_LONGEST_US;
-        c->pong_used = 0;
-    }
     if (c->tick_next_us < c->now_us + TICK_SHORTEST_US)
         c->tick_next_us = c->now_us + TICK_SHORTEST_US;
     c->tick_due_us = cluster_probe_rest_until_us(c);

@@ -96,6 +96,7 @@ static void view_flush(struct cluster *c)
         return;
     c->view_want = CLUSTER_WANT_NOT;
     c->view_version++;
+    c->pong_want = CLUSTER_WANT_NOW; /* it shows the slots of the cluster and of the shard */
     cluster_emit(c, CLUSTER_ACTION_VIEW)->view = cluster_map_build(c);
     if (c->lost_count > 0 && c->lost_version == 0)
         c->lost_version = c->view_version;
@@ -156,6 +157,8 @@ static void pong_flush(struct cluster *c, size_t first)
         return;
     c->pong_want = CLUSTER_WANT_NOT;
     struct cluster_pong *pong = cluster_build_pong(c);
+    c->pong_built_us = c->now_us;
+    c->pong_stale_us = 0;
     pong->version = ++c->pong_version;
     cluster_emit(c, CLUSTER_ACTION_PONG);
     struct cluster_action *items = c->out->items;

@@ -12,10 +12,16 @@
 #include "voters_change.h"
 #include "voters_loss.h"
 
+#define PONG_FRESH_US (2 * SECOND)
+
 static void answer(struct cluster *c, const struct cluster_event_frame *event)
 {
     if (event->answered) {
-        c->pong_used++;
+        /* A gossip section must name other nodes next time. The header changes rarely. */
+        bool gossips = cluster_peer_dialect(event->message) != CLUSTER_DIALECT_RECORDS;
+        uint64_t stale_us = c->pong_built_us + (gossips ? CLUSTER_TICK_LONGEST_US : PONG_FRESH_US);
+        if (c->pong_stale_us == 0 || stale_us < c->pong_stale_us)
+            c->pong_stale_us = stale_us;
         return;
     }
     cluster_send_take(c, event->link,
@@ -65,7 +71,7 @@ static void header_take(struct cluster *c, struct cluster_node *sender, const st
         records_on_header(c, sender, h);
         cluster_role_take(c, sender, h);
     }
-    records_on_ping(c, sender, h);
+    exchange_on_ping(c, sender, h);
     cluster_claim_correct(c, sender, h);
     if (late)
         return; /* what it tells of others is old, too, and was told in another role */
@@ -99,6 +105,8 @@ static void ping_take(struct cluster *c, struct cluster_link *link, struct clust
     }
     if (!sender)
         return;
+    if (type == BUS_PING)
+        cluster_watch_on_ping(c, sender);
     if (!ours && link->node == sender && m->header.record_version != 0)
         peer_link_probe(c, link, type);
     /* A primary that waits for its replicas sends no PONG, so a MEET is all that it receives from a

@@ -163,7 +163,8 @@ static void bench_befriend(struct bench *b, char id[BUS_NAME_SIZE + 1])
     bench_step(b, (struct cluster_event){.kind = CLUSTER_EVENT_TICK});
     cluster_link_id ours = 0, theirs = b->link;
     for (size_t i = 0; i < b->actions.count; i++)
-        if (b->actions.items[i].kind == CLUSTER_ACTION_OPEN)
+        if (b->actions.items[i].kind == CLUSTER_ACTION_OPEN &&
+            strcmp(b->actions.items[i].open.ip, "10.0.0.2") == 0)
             ours = b->actions.items[i].open.link;
     assert_int_not_equal(ours, 0);
     bench_step(b, (struct cluster_event){.kind = CLUSTER_EVENT_LINK_UP,

@@ -53,7 +53,8 @@ static void frame_send(struct test_net *net, unsigned i, struct pipe *p, unsigne
     send_check(&net->boxes[i], &m);
     if (net->boxes[i].yields && bus_type_is_ping(m.header.type))
         return;
-    if (net->boxes[p->ends[to]].gets_no_records && records_is_message(&m))
+    if (net->boxes[p->ends[to]].gets_no_records && m.header.type == BUS_MODULE &&
+        m.module.type == RECORDS)
         return;
     if (net->pass && !net->pass(net->pass_ctx, i, p->ends[to], &m))
         test_pipe_cut(net, p);

@@ -74,6 +74,8 @@ void test_net_loading(struct test_net *net, unsigned i, bool loading);
 void test_net_yields(struct test_net *net, unsigned i, bool yields);
 /* The node learns nothing second-hand, as if only Redis nodes connected it with the others. */
 void test_net_withhold_records(struct test_net *net, unsigned i, bool withheld);
+/* Until it restarts, its peers take the node for one of an older version. */
+void test_net_without_records(struct test_net *net, unsigned i);
 void test_net_stuck(struct test_net *net, unsigned i, bool stuck);
 void test_net_diverged(struct test_net *net, unsigned i, bool is);
 void test_net_shuts_down(struct test_net *net, unsigned i, bool does);

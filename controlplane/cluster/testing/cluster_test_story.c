@@ -1,4 +1,5 @@
 #include <string.h>
+#include "cluster_state.h"
 #include "cluster_test_inside.h"
 
 static bool all_known(struct test_net *net)
@@ -144,4 +145,10 @@ void test_net_withhold_records(struct test_net *net, unsigned i, bool withheld)
 void test_net_yields(struct test_net *net, unsigned i, bool yields)
 {
     net->boxes[i].yields = yields;
+}
+
+void test_net_without_records(struct test_net *net, unsigned i)
+{
+    test_net_run(net, 1); /* the first step chooses the version */
+    test_net_node(net, i)->records.version = RECORD_VERSION_SPENT;
 }

@@ -119,7 +119,7 @@ static void pong_publish(void)
     struct bus_extension e = {.type = BUS_EXT_SHARD_ID, .name = (const uint8_t *)BENCH_ME};
     struct bus_writer w;
     struct cluster_pong *pong =
-        cluster_pong_alloc(BUS_SIZE_PLAIN, BUS_SIZE_PLAIN + BUS_EXT_SHARD_SIZE, 0);
+        cluster_pong_alloc(BUS_SIZE_PLAIN, BUS_SIZE_PLAIN + BUS_EXT_SHARD_SIZE, 0, 0);
     h.current_epoch = 1;
     bus_write_begin(&w, pong->plain, pong->plain_len, &h);
     CHECK(bus_write_end(&w) == pong->plain_len);

@@ -124,7 +124,7 @@ struct bus_peers *bus_peers_new(struct bus_path *path, struct mailbox *box,
 {
     struct bus_peers *p =
         aligned_alloc(CACHE_LINE, (sizeof(*p) + CACHE_LINE - 1) / CACHE_LINE * CACHE_LINE);
-    struct cluster_pong *pong = cluster_pong_alloc(BUS_SIZE_PLAIN, BUS_SIZE_PLAIN, 0);
+    struct cluster_pong *pong = cluster_pong_alloc(BUS_SIZE_PLAIN, BUS_SIZE_PLAIN, 0, 0);
     CHECK(p);
     memset(p, 0, sizeof(*p));
     memset(pong->plain, 0, BUS_SIZE_PLAIN);
