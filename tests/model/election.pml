@@ -125,6 +125,7 @@ inline serve(n, k)
     fi
 }
 
+/* A candidate collects no vouchers for its own primary. */
 #define IS_ASKED(s, e) \
     (standing[((s) + 1) % REPLICAS] == (e) || standing[((s) + 2) % REPLICAS] == (e))
 

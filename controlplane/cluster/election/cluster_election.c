@@ -397,7 +397,8 @@ static void asking_advance(struct cluster *c)
             election_again(c, 0);
         return;
     }
-    if (!e->forced && c->now_us >= e->asked_us + attempt_us(c)) {
+    /* A manual failover has its own timeout, but must not delay a failed primary's replacement. */
+    if (node_has(primary, BUS_NODE_FAIL) && c->now_us >= e->asked_us + attempt_us(c)) {
         cluster_log(c, LOG_LEVEL_WARNING, "Failover attempt expired.");
         if (!election_votes_suffice(c) && cluster_is_quorum(c, voted_or_doubts, NULL))
             e->stuck_until_us = c->now_us + STUCK_US;

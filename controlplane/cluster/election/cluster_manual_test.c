@@ -6,6 +6,7 @@
 #include <cmocka.h>
 #include <stdio.h>
 #include <string.h>
+#include "cluster_core.h"
 #include "cluster_test_trace.h"
 
 static struct test_net *net;
@@ -618,6 +619,32 @@ static void no_election_starts_on_an_old_confirmation(void **state)
     assert_int_equal(started(3), 1);
 }
 
+/* All voters are in doubt. One that vouched for node 0 could no longer vote for its replica. */
+static void a_candidate_collects_no_vouchers_for_its_own_primary(void **state)
+{
+    for (unsigned i = 0; i < 3; i++)
+        test_net_node(net, i)->minority_us = test_net_now_us(net);
+    failover(3, "", "+OK\r\n");
+    test_net_run(net, 400);
+    assert_int_equal(test_net_owner(net, 3, 0), 3);
+    assert_int_equal(started(3), 1);
+}
+
+/* The voters have spent the next epoch on a candidate that node 3 has not heard. */
+static void a_hopeless_election_expires_once_the_primary_has_failed(void **state)
+{
+    for (unsigned i = 1; i < 3; i++) {
+        struct cluster *voter = test_net_node(net, i);
+        voter->election.vote_floor = voter->current_epoch + 1;
+    }
+    failover(3, "", "+OK\r\n");
+    test_net_run(net, 100);
+    assert_int_equal(started(3), 1);
+    test_net_crash(net, 0);
+    test_net_run(net, 2200);
+    assert_int_equal(test_net_owner(net, 3, 0), 3);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -649,6 +676,10 @@ int main(void)
         cmocka_unit_test_setup_teardown(no_election_starts_after_the_pause, begin, end),
         cmocka_unit_test_setup_teardown(a_promised_pause_is_never_shortened, begin, end),
         cmocka_unit_test_setup_teardown(no_election_starts_on_an_old_confirmation, begin, end),
+        cmocka_unit_test_setup_teardown(a_candidate_collects_no_vouchers_for_its_own_primary, begin,
+                                        end),
+        cmocka_unit_test_setup_teardown(a_hopeless_election_expires_once_the_primary_has_failed,
+                                        begin, end),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -74,6 +74,9 @@ void vouch_request(struct cluster *c, const struct cluster_node *candidate, uint
 
 static void doubt_relay(struct cluster *c, struct vouch vouch)
 {
+    /* Each voucher for this candidate's own primary would promise not to vote for the candidate. */
+    if (vouch.voter == c->self->primary)
+        return;
     vouch.voter->election.doubted_us = c->now_us;
     for (uint32_t i = 0; i < c->node_count; i++) {
         const struct cluster_node *n = c->nodes[i];
