@@ -11,6 +11,7 @@
 #define ASK_US (100 * MS)
 #define FIRST_ASK_US (5 * MS) /* after a claim: the source needs a moment to save its loss */
 #define LOOK_US (100 * MS)
+#define UNHEARD_US (300 * MS) /* three repetitions of a primary's records */
 #define DELETE_AGAIN_US (5 * SECOND)
 
 /* ---- the set ---- */
@@ -522,10 +523,10 @@ static bool awaits_deletion(const struct cluster *c, unsigned slot)
 void handover_deletions_expire(struct cluster *c)
 {
     const struct cluster_node *primary = c->self->primary;
-    /* A primary that has records repeats them every LOOK_US, and an import waits longer for this
-     * replica than that. Expiring too early only leaves stray keys. */
+    /* An import waits longer than UNHEARD_US for this replica. A primary without records can be
+     * quiet for that long on a working bus, but expiring too early only leaves stray keys. */
     bool only_replicates =
-        primary && c->now_us - primary->data_received_us > 3 * LOOK_US && c->replication.link_up;
+        primary && c->now_us - primary->data_received_us > UNHEARD_US && c->replication.link_up;
     if (!only_replicates || (!c->handovers.list && c->lost_count == 0))
         return;
     uint8_t empty[BUS_SLOTS_SIZE] = {0};
