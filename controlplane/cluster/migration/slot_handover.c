@@ -523,10 +523,12 @@ static bool awaits_deletion(const struct cluster *c, unsigned slot)
 void handover_deletions_expire(struct cluster *c)
 {
     const struct cluster_node *primary = c->self->primary;
-    /* An import waits longer than UNHEARD_US for this replica. A primary without records can be
-     * quiet for that long on a working bus, but expiring too early only leaves stray keys. */
+    /* An import waits a node timeout for this replica. A primary without records can be this quiet
+     * on a working bus, but expiring too early only leaves stray keys. */
+    uint64_t half_us = cluster_timeout_us(c) / 2;
+    uint64_t unheard_us = half_us < UNHEARD_US ? half_us : UNHEARD_US;
     bool only_replicates =
-        primary && c->now_us - primary->data_received_us > UNHEARD_US && c->replication.link_up;
+        primary && c->now_us - primary->data_received_us > unheard_us && c->replication.link_up;
     if (!only_replicates || (!c->handovers.list && c->lost_count == 0))
         return;
     uint8_t empty[BUS_SLOTS_SIZE] = {0};

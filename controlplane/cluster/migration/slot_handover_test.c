@@ -306,6 +306,32 @@ static void a_successor_claims_a_slot_whose_last_move_it_missed(void **state)
     assert_int_equal(test_net_owner(net, 0, SLOT_OF_1), 5);
 }
 
+/* The slot returns while node 3 has only its replication link to the primary. An import waits for
+ * such a replica for only a node timeout. */
+static void deletions_expire_within_a_short_node_timeout(void **state)
+{
+    start(3, 6, false);
+    for (unsigned i = 0; i < 6; i++) {
+        struct cluster_config config = *test_net_config(net, i);
+        config.node_timeout_ms = 200;
+        test_net_configure(net, i, &config);
+    }
+    test_net_run(net, 1000);
+    test_net_keys(net, 3, 0, 5);
+    cuts[0] = 1u << 3;
+    test_net_command(net, 1, "setslot 0 importing %s", id_of(0));
+    test_net_command(net, 1, "setslot 0 node %s", id_of(1));
+    test_net_run(net, 50);
+    assert_int_equal(test_net_node(net, 3)->lost_count, 1);
+    test_net_keys(net, 3, 0, 0);
+    test_net_run(net, 150);
+    test_net_keys(net, 3, 0, 5);
+    test_net_crash(net, 0);
+    test_net_run(net, 4000);
+    assert_true(cluster_is_primary(test_net_node(net, 3)));
+    assert_int_equal(test_net_deleted(net), 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -319,6 +345,7 @@ int main(void)
         cmocka_unit_test_teardown(a_replaced_target_follows_a_later_successor, end),
         cmocka_unit_test_teardown(a_source_that_missed_a_failure_answers, end),
         cmocka_unit_test_teardown(a_successor_claims_a_slot_whose_last_move_it_missed, end),
+        cmocka_unit_test_teardown(deletions_expire_within_a_short_node_timeout, end),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
