@@ -17,6 +17,9 @@
 
 #define BUS_RECORD_VERSION_LIMIT (UINT64_C(1) << 47)
 
+/* Of our own MODULE messages, which other servers ignore. The same in both byte orders. */
+#define CLUSTER_MODULE_ID UINT64_C(0x736c6f74746f6c73)
+
 /* The header of every message but the light ones. */
 enum bus_header_offset {
     BUS_AT_SIGNATURE = 0,

@@ -276,6 +276,14 @@ static void drop_for(struct bus_end *e, enum bus_reason why)
         metric_inc(bus_epochs_refused);
 }
 
+static void bytes_classify(const struct bus_message *m, size_t wire_len)
+{
+    if (bus_type_is_publish(m->header.type))
+        metric_add(bus_pubsub_bytes_received, wire_len);
+    else if (m->header.type == BUS_MODULE && m->module.id != CLUSTER_MODULE_ID)
+        metric_add(bus_module_bytes_received, wire_len);
+}
+
 /* One whole frame. The link may have ended afterwards. */
 static void take_frame(struct bus_end *e, struct slice bytes)
 {
@@ -290,6 +298,7 @@ static void take_frame(struct bus_end *e, struct slice bytes)
     }
     enum bus_verdict v = bus_decode(slice_from(frame->bytes, len), &limits, &frame->message, &why);
     if (v == BUS_OK) {
+        bytes_classify(&frame->message, bytes.len);
         frame_accept(e, frame);
         return;
     }
@@ -316,6 +325,7 @@ static bool step(struct bus_end *e)
         return false;
     enum bus_verdict v = bus_framer_take(&e->framer, &rest, &limits, &frame, &why);
     framer_count(e);
+    metric_add(bus_bytes_received, piece.len - rest.len);
     e->undecided = v == BUS_CLOSE && why == BUS_REASON_TOO_LONG && !e->known && e->lent_count > 0;
     if (v == BUS_CLOSE && !e->undecided) {
         close_for(e, why);

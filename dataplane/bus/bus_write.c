@@ -2,6 +2,12 @@
 #include "check.h"
 #include "metrics.h"
 
+static void append(struct bus_end *e, const uint8_t *data, size_t len)
+{
+    outbuf_append(&e->stream->out, data, len);
+    metric_add(bus_bytes_sent, len);
+}
+
 /* Appends the frame's header, packed if the link allows it. The caller appends the rest of the
  * frame, whose length is returned. header is the frame's own, or an updated copy. */
 static size_t append_header(struct bus_end *e, struct slice frame, const uint8_t *header)
@@ -9,9 +15,9 @@ static size_t append_header(struct bus_end *e, struct slice frame, const uint8_t
     uint8_t head[BUS_PACKED_HEAD_MAX];
     struct slice body = slice_from(frame.data + BUS_HEADER_SIZE, frame.len - BUS_HEADER_SIZE);
     if (bus_packs(&e->packer, frame))
-        outbuf_append(&e->stream->out, head, bus_pack(&e->packer, header, &body, head));
+        append(e, head, bus_pack(&e->packer, header, &body, head));
     else
-        outbuf_append(&e->stream->out, header, BUS_HEADER_SIZE);
+        append(e, header, BUS_HEADER_SIZE);
     return body.len;
 }
 
@@ -24,7 +30,7 @@ static void append_pong(struct bus_end *e, struct slice pong)
     memcpy(header, pong.data, BUS_HEADER_SIZE);
     bus_patch_offset(header, config->offset(config->ctx));
     size_t rest = append_header(e, pong, header);
-    outbuf_append(&e->stream->out, pong.data + BUS_HEADER_SIZE, rest);
+    append(e, pong.data + BUS_HEADER_SIZE, rest);
     e->all->answered = true;
     metric_inc(bus_pongs_sent);
 }
@@ -117,7 +123,9 @@ void bus_end_flush(struct bus_end *e)
         size_t room = out->len < BUS_LINK_OUT_MAX ? BUS_LINK_OUT_MAX - out->len : 0;
         size_t left = send->len - e->send_pos;
         size_t take = left < room ? left : room;
-        outbuf_append(out, send->data + e->send_pos, take);
+        append(e, send->data + e->send_pos, take);
+        if (send->from_client)
+            metric_add(bus_pubsub_bytes_sent, take);
         e->send_pos += (uint32_t)take;
         if (take < left)
             break;

@@ -328,6 +328,7 @@ class Side:
             return [self.comparable(r) for r in reply]
         if isinstance(reply, bytes):
             kind, text = type(reply), bytes(reply)
+            text = re.sub(rb"cluster_stats_\w*bytes_\w+:0\r\n", b"", text)  # Valkey's fields
             for old, new in self.names:
                 text = text.replace(old, new)
             for word, slot in self.slots.items():
@@ -423,7 +424,7 @@ def tables(ours, stock):
     compare("CLUSTER NODES", node_lines(ours), node_lines(stock))
     compare("CLUSTER SLOTS", slot_list(ours), slot_list(stock))
     compare("CLUSTER SHARDS", shard_list(ours), shard_list(stock))
-    own = ("cluster_my_epoch", "cluster_stats_messages")
+    own = ("cluster_my_epoch", "cluster_stats_")
     a, b = ([(k, v) for k, v in n.info().items() if not k.startswith(own)] for n in (ours, stock))
     compare("CLUSTER INFO", a, b)
     for text in (ours.call("CLUSTER", "INFO"), stock.call("CLUSTER", "INFO")):

@@ -52,7 +52,6 @@ void cluster_send(struct cluster *c, cluster_link_id link, struct cluster_frame 
     unsigned type = bus_load16(frame->bytes + BUS_AT_TYPE);
     CHECK(type < BUS_TYPE_COUNT);
     c->counts.sent[type]++;
-    c->counts.bytes_sent += frame->len;
     struct cluster_action *action = cluster_emit(c, CLUSTER_ACTION_SEND);
     action->send.link = link;
     action->send.frame = frame;

@@ -5,6 +5,7 @@
 #include "cluster_domains.h"
 #include "cluster_eligibility.h"
 #include "cluster_election.h"
+#include "metrics.h"
 #include "reserve.h"
 #include "slot_jobs.h"
 #include "sync.h"
@@ -181,6 +182,13 @@ static void messages_print(struct text *text, const uint64_t *counts, const char
                     (unsigned long long)total);
 }
 
+static void bus_counter_print(const struct cluster *c, struct text *text, const char *field,
+                              enum metric_id id)
+{
+    uint64_t count = c->env.bus_counter ? c->env.bus_counter(c->env.ctx, id) : 0;
+    text_try_printf(text, "%s:%llu\r\n", field, (unsigned long long)count);
+}
+
 /* Lists the nodes that CLUSTER NODES shows this client at another address than their own. */
 static void internal_addresses_print(const struct cluster *c, struct text *text)
 {
@@ -233,9 +241,16 @@ void cluster_print_info(const struct cluster *c, struct text *text)
                     (unsigned long long)node_shard_epoch(c->self));
     messages_print(text, c->counts.sent, "sent");
     messages_print(text, c->counts.received, "received");
-    uint64_t overrun = c->env.links_overrun ? c->env.links_overrun(c->env.ctx) : 0;
-    text_try_printf(text, "total_cluster_links_buffer_limit_exceeded:%llu\r\n",
-                    (unsigned long long)overrun);
+    bus_counter_print(c, text, "cluster_stats_bytes_sent", METRIC_bus_bytes_sent);
+    bus_counter_print(c, text, "cluster_stats_bytes_received", METRIC_bus_bytes_received);
+    bus_counter_print(c, text, "cluster_stats_pubsub_bytes_sent", METRIC_bus_pubsub_bytes_sent);
+    bus_counter_print(c, text, "cluster_stats_pubsub_bytes_received",
+                      METRIC_bus_pubsub_bytes_received);
+    text_try_printf(text, "cluster_stats_module_bytes_sent:0\r\n"); /* no module can be loaded */
+    bus_counter_print(c, text, "cluster_stats_module_bytes_received",
+                      METRIC_bus_module_bytes_received);
+    bus_counter_print(c, text, "total_cluster_links_buffer_limit_exceeded",
+                      METRIC_bus_links_overrun);
     slot_jobs_print_info(c, text);
     cluster_domains_print_info(c, text);
     voters_print_info(c, text);

@@ -33,9 +33,9 @@ static void env_moved(void *ctx, cluster_link_id link, uint64_t *taken_us, uint6
     bus_port_moved(s->port, link, taken_us, heard_us);
 }
 
-static uint64_t env_overrun(void *ctx)
+static uint64_t env_bus_counter(void *ctx, unsigned metric_id)
 {
-    return metric_sum(METRIC_bus_links_overrun);
+    return metric_sum(metric_id);
 }
 
 static bool env_loading(void *ctx)
@@ -120,7 +120,7 @@ static bool state_build(struct cluster_shell *s, char err[CLUSTER_SHELL_ERROR_SI
                                     .key_count = env_key_count,
                                     .link_buffer = env_buffer,
                                     .link_moved = env_moved,
-                                    .links_overrun = env_overrun,
+                                    .bus_counter = env_bus_counter,
                                     .loading = env_loading,
                                     .yields = env_yields,
                                     .write_obstacle = env_write_obstacle,

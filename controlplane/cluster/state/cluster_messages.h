@@ -2,9 +2,7 @@
 #pragma once
 #include <stdbool.h>
 #include <stdint.h>
-
-/* Other servers ignore MODULE messages with this ID. It reads the same in both byte orders. */
-#define CLUSTER_MODULE_ID UINT64_C(0x736c6f74746f6c73)
+#include "bus_wire.h"
 
 enum cluster_message {
 #define MESSAGE(name, number, handler) name = (number),

@@ -88,8 +88,8 @@ struct cluster_env {
     /* When bytes moved on a link: the peer took some with more waiting behind them; a part of a
      * message came. 0: never. NULL: zeros. */
     void (*link_moved)(void *ctx, cluster_link_id link, uint64_t *taken_us, uint64_t *heard_us);
-    /* How many were cut for what waited on them, for CLUSTER INFO; NULL: 0. */
-    uint64_t (*links_overrun)(void *ctx);
+    /* Returns a counter of the bus links (metrics.def), for CLUSTER INFO. NULL: 0. */
+    uint64_t (*bus_counter)(void *ctx, unsigned metric_id);
     /* Returns true while the node is loading its data, or has lost it. NULL: false. */
     bool (*loading)(void *ctx);
     /* Returns true while this primary has lost its data and waits for a replica. NULL: false. */
@@ -303,7 +303,6 @@ void cluster_actions_free(struct cluster_actions *actions);
 /* What INFO and metrics show. */
 struct cluster_counts {
     uint64_t sent[BUS_TYPE_COUNT], received[BUS_TYPE_COUNT];
-    uint64_t bytes_sent, bytes_received;
     uint64_t messages_unsent; /* of clients, to working nodes: no link, or no memory */
     uint64_t frames_from_strangers, frames_refused, headers_late, gossip_refused, address_alarms;
     uint64_t elections_started, elections_won, votes_given;

@@ -226,7 +226,6 @@ void cluster_frame_take(struct cluster *c, const struct cluster_event_frame *eve
     if (!link || !c->identity_durable)
         return;
     c->counts.received[m->header.type]++;
-    c->counts.bytes_received += m->frame.len;
     struct cluster_node *sender = frame_sender(c, link, m);
     /* As in Redis, a cluster of one node learns its address by meeting itself. */
     if (sender == c->self && m->header.type == BUS_MEET && c->node_count == 1 + c->handshake_count)

@@ -8,6 +8,7 @@ import os
 import tempfile
 import threading
 
+from tests.lib.bus_member import HEADER
 from tests.lib.cluster import Failed, Ours, all_ok, end_stock, end_with, expect, stock_nodes, tool_ok, within
 from tests.lib.resp import Client, Closed, encode
 from tests.lib.stock import info
@@ -132,6 +133,19 @@ def shard_messages_are_counted_and_ordered(sender, receiver):
     publisher.close()
 
 
+def bytes_are_counted(sender, receiver, peers):
+    channel, message = channel_of(sender), bytes(1000)
+    size = HEADER + 8 + len(channel) + len(message)
+    for node in sender, receiver:
+        node.call("CONFIG", "RESETSTAT")
+    sender.call("PUBLISH", channel, message)
+    sender.call("SPUBLISH", channel, message)
+    for node, direction, count in (sender, "sent", peers + 1), (receiver, "received", 2):
+        pubsub, total = (f"cluster_stats_{kind}bytes_{direction}" for kind in ("pubsub_", ""))
+        within(20, pubsub, lambda: int(node.info()[pubsub]) == count * size)
+        within(20, total + " includes heartbeats", lambda: int(node.info()[total]) > count * size)
+
+
 def one_node_stalls(ours, redis):
     publisher, stalled = ours[0], ours[3]
     others = [n for n in ours + redis if n is not stalled]
@@ -155,6 +169,7 @@ def main():
             pairs = shards(ours, redis)
             bursts(ours, redis, pairs)
             shard_messages_are_counted_and_ordered(*pairs[1])
+            bytes_are_counted(*pairs[1], len(ours + redis) - 1)
             one_node_stalls(ours, redis)
         finally:
             end_stock(redis)
