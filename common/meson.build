@@ -81,8 +81,8 @@ test_folder_lib = static_library('test_folder', 'testing/test_folder.c',
   build_by_default: false)
 
 common_tests = {
-  'unit': ['buffers/outbuf', 'bus/bus_codec', 'bus/bus_frame', 'bus/bus_wire', 'check', 'cluster/failure_domains',
-    'config/networks', 'config/priority_subnets', 'cpu/cpu', 'doctor/doctor_arguments', 'keyhash', 'log/log_format',
+  'unit': ['buffers/outbuf', 'bus/bus_codec', 'bus/bus_frame', 'bus/bus_pack', 'bus/bus_wire', 'check',
+    'cluster/failure_domains', 'config/networks', 'config/priority_subnets', 'cpu/cpu', 'doctor/doctor_arguments', 'keyhash', 'log/log_format',
     'memory/allocator', 'memory/chain_table', 'memory/scratch', 'net/ip_addr', 'os/beside', 'os/clock', 'os/dir_sync',
     'rdb/rdb', 'rdb/rdb_lzf', 'replication/replication_shared', 'resp/request', 'rng', 'text/double_shortest', 'text/numbers',
     'text/text_format', 'users/pattern_shape', 'users/rules', 'users/users_file'],
@@ -162,13 +162,19 @@ test('common/resp_read_seeds',
   executable('resp_read_replay', fuzz_replay, 'resp/testing/resp_read_fuzz.c', dependencies: [common_dep, test_helpers]),
   args: files(resp_seeds / 'replication', resp_seeds / 'resp2', resp_seeds / 'resp3'), suite: 'unit')
 
+pack_seeds = 'bus/testing/bus_pack_fuzz_seeds'
+test('common/bus_pack_seeds',
+  executable('bus_pack_replay', fuzz_replay, 'bus/testing/bus_pack_fuzz.c', link_with: common_test_lib,
+    dependencies: [common_dep, test_program]),
+  args: files(pack_seeds / 'heartbeats', pack_seeds / 'module', pack_seeds / 'truncated'), suite: 'unit')
+
 test('common/networks_seeds',
   executable('networks_replay', fuzz_replay, 'config/testing/networks_fuzz.c', dependencies: [common_dep, test_program]),
   args: files('config/testing/networks_fuzz_seeds/rack', 'config/testing/networks_fuzz_seeds/refused'), suite: 'unit')
 
 if get_option('fuzz')
-  foreach name : ['bus/bus', 'config/config', 'config/networks', 'resp/resp_read', 'text/glob', 'text/numbers', 'users/rules',
-                  'users/users_file']
+  foreach name : ['bus/bus', 'bus/bus_pack', 'config/config', 'config/networks', 'resp/resp_read', 'text/glob', 'text/numbers',
+                  'users/rules', 'users/users_file']
     fuzzers += executable(fs.name(name) + '_fuzz', fs.parent(name) / 'testing' / fs.name(name) + '_fuzz.c',
       link_with: common_test_lib, dependencies: [common_dep, libfuzzer])
   endforeach

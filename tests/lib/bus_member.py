@@ -23,6 +23,18 @@ def frame(kind, sender=STRANGER, body=b"", **lies):
                        0, h["cport"], h["flags"], 0, h["mflags"]) + body
 
 
+def packed(plain, runs=None):
+    """The frame as a packed message with one run for each word of the header, or with the given runs."""
+    if runs is None:
+        kinds = {bytes(8): b"\x40", b"\xff" * 8: b"\x80"}
+        runs = b"".join(kinds.get(plain[at:at + 8], b"\0" + plain[at:at + 8]) for at in range(8, HEADER, 8))
+    return struct.pack(">4sI", b"RCpk", 8 + len(runs) + len(plain) - HEADER) + runs + plain[HEADER:]
+
+
+def short_heartbeat(epoch=0, length=32):
+    return struct.pack(">4sIQQQ", b"RChb", length, epoch, 0, 0)
+
+
 def gossip(name, ip, port, flags=PRIMARY):
     return struct.pack(">40sII46sHHHHH", name, 0, 0, ip, port, port, flags, 0, 0)
 

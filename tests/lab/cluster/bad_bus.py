@@ -9,7 +9,7 @@ import struct
 import sys
 
 from tests.lib.bus_member import (AUTH_ACK, AUTH_REQUEST, BUS_PORT, FAIL, MEET, MFSTART, MODULE, PING, PONG, PUBLISH,
-                                  PUBLISHSHARD, STRANGER, UPDATE, frame, gossip)
+                                  PUBLISHSHARD, STRANGER, UPDATE, frame, gossip, packed, short_heartbeat)
 from tests.lib.cluster import Ours, expect, within
 
 NOBODY = b"f" * 40
@@ -44,6 +44,16 @@ SHAPES = [
     *[("type %d, header only" % t, frame(t), CLOSED) for t in (FAIL, PUBLISH, UPDATE, MODULE, PUBLISHSHARD)],
     *[("type %d" % t, frame(t), STAYS) for t in (11, 4711, 65535)],
     *[("version %d" % v, frame(PING, version=v), STAYS) for v in (0, 2)],
+    ("a short heartbeat without a predecessor", short_heartbeat(), CLOSED),
+    ("a short heartbeat after a packed vote", packed(frame(AUTH_ACK)) + short_heartbeat(), CLOSED),
+    *[("a short heartbeat of %d bytes" % n, packed(frame(PONG)) + short_heartbeat(length=n), CLOSED) for n in (0, 31, 33)],
+    *[("packed length %d" % n, struct.pack(">4sI", b"RCpk", n), CLOSED) for n in (0, 8, 70000, 0xffffffff)],
+    ("packed: too few runs", packed(frame(PING), b"\x40" * 280), CLOSED),
+    ("packed: a run exceeds the header", packed(frame(PING), b"\x40" * 280 + b"\x41"), CLOSED),
+    ("packed: a run exceeds the message", packed(frame(PING), b"\x40" * 280 + b"\0abc"), CLOSED),
+    ("packed: an unknown kind of run", packed(frame(PING), b"\x40" * 280 + b"\xc0"), CLOSED),
+    ("packed: expands beyond 64 KB", packed(frame(PING, body=bytes(65000))), CLOSED),
+    ("packed: count without gossip", packed(frame(PING, count=1)), CLOSED),
 ]
 
 
@@ -86,6 +96,30 @@ def answer(data, then=b""):
         return CLOSED
     finally:
         s.close()
+
+
+def packed_exchange(node):
+    """A peer that packs gets a packed PONG and then short ones. The expanded frames are validated."""
+    refused = count(node, "bus_epochs_refused")
+    with socket.create_connection((node.host, BUS_PORT), 10) as s, s.makefile("rb") as replies:
+        def ask(data):
+            s.sendall(data)
+            signature, length = struct.unpack(">4sI", replies.read(8))
+            replies.read(length - 8)
+            return signature
+
+        expect("the answer to a plain PING", ask(frame(PING)), b"RCmb")
+        expect("the answer to a packed PING", ask(packed(frame(PING))), b"RCpk")
+        within(20, "a short PONG", lambda: ask(short_heartbeat()) == b"RChb")
+        ask(short_heartbeat(epoch=1 << 63) + short_heartbeat())
+    expect("short heartbeats with a refused epoch", count(node, "bus_epochs_refused"), refused + 1)
+
+
+def module_bytes(node):
+    """Only the messages of real modules count as module traffic."""
+    foreign = frame(MODULE, body=struct.pack(">8sIB", b"somebody", 0, 0))
+    answer(foreign + frame(MODULE, body=struct.pack(">8sIB", b"slottols", 0, 255)), frame(PING))
+    expect("module bytes", int(node.info()["cluster_stats_module_bytes_received"]), len(foreign))
 
 
 def state(node):
@@ -134,6 +168,9 @@ def main():
     for name, data, outcome in SHAPES:
         expect(name, answer(data, frame(PING) if outcome == STAYS else b""), outcome)
         unharmed(name)
+    packed_exchange(one)
+    module_bytes(one)
+    unharmed("packed messages")
     refused, alarms = count(one, "bus_epochs_refused"), count(one, "cluster_alarms")
     for name, data in forged(us, friend):
         expect(name, answer(data, frame(PING)), STAYS)
