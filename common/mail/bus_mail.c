@@ -13,6 +13,14 @@ struct bus_link *bus_link_new(const struct bus_path *path, bool inbound)
     return link;
 }
 
+static void post(struct mailbox *box, struct mail *mail, bool lazily)
+{
+    if (lazily)
+        mail_post_lazy(box, mail);
+    else
+        mail_post(box, mail);
+}
+
 /* ---- to the lcore ---- */
 
 static void run_lcore_link(struct mail *mail, void *receiver)
@@ -42,7 +50,7 @@ void bus_link_post_lcore(struct bus_link_mail *mail)
 void bus_frame_give_back(struct bus_frame *frame)
 {
     frame->mail.run = run_frame_back;
-    mail_post(frame->link->path->lcore, &frame->mail);
+    post(frame->link->path->lcore, &frame->mail, frame->returns_lazily);
 }
 
 void bus_send_post(struct bus_send *send)
@@ -80,11 +88,11 @@ void bus_link_post_control(struct bus_link_mail *mail)
 void bus_frame_post(struct bus_frame *frame)
 {
     frame->mail.run = run_frame;
-    mail_post(frame->link->path->control, &frame->mail);
+    post(frame->link->path->control, &frame->mail, frame->repeats);
 }
 
 void bus_send_give_back(struct bus_send *send)
 {
     send->mail.run = run_sent;
-    mail_post(send->link->path->control, &send->mail);
+    post(send->link->path->control, &send->mail, send->returns_lazily);
 }

@@ -25,6 +25,11 @@
  * read, TCP holds the peer back, and of PINGs only the newest waits. Sends are control's to bound;
  * what the lcore has not given back is what the peer has not taken.
  *
+ * Wake-ups: a thread that is woken costs more than a heartbeat, so three mails wait for the
+ * receiver's next tick or other mail (mail_post_lazy()): an answered PING that repeats the last
+ * one, a heartbeat that control gives back, and control's own messages once sent. Their order is
+ * unchanged, and both threads run their mail before their timers.
+ *
  * Memory ordering: mail_post() and its receiver's acquire cover every field; each object has one
  * owner at a time. The times at which a link moved are relaxed: control only compares them with the
  * clock. */
@@ -99,8 +104,8 @@ struct bus_link {
     _Atomic(uint64_t) taken_ran_us, heard_us;
     _Atomic(bool) in_shard;        /* it carries SPUBLISH; w: control, see cluster_shared */
     _Atomic(uint64_t) shard_bytes; /* queued frames that the lcore built; w: lcore, relaxed */
-    void *lcore_state;   /* w, r: lcore */
-    void *control_state; /* w, r: control */
+    void *lcore_state;             /* w, r: lcore */
+    void *control_state;           /* w, r: control */
 };
 
 /* One valid message. */
@@ -109,6 +114,8 @@ struct bus_frame {
     struct bus_link *link;
     uint64_t arrived_us; /* monotonic */
     bool answered;       /* PING: the lcore has sent or queued the published PONG */
+    bool repeats;        /* an answered PING with no news, which need not wake control */
+    bool returns_lazily; /* the lcore does not wait for it; control may clear this */
     /* w: control, before it gives the frame back: the sender is a node of the cluster. Such links
      * may send more, and stay when they are silent. */
     bool known;
@@ -131,6 +138,7 @@ struct bus_send {
     uint32_t len;
     bool from_client;      /* a message of PUBLISH: what is sent later may overtake it */
     bool dropped;          /* w: lcore: the link had ended */
+    bool returns_lazily;   /* control does not wait for it */
     bool own;              /* the lcore made it, and frees it */
     struct bus_send *next; /* the lcore's */
     void *owner;           /* control's */

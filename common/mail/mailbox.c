@@ -50,6 +50,11 @@ void mail_post(struct mailbox *box, struct mail *mail)
         mailbox_ring(box);
 }
 
+void mail_post_lazy(struct mailbox *box, struct mail *mail)
+{
+    mailbox_link(box, mail);
+}
+
 void mailbox_wake(struct mailbox *box)
 {
     atomic_thread_fence(memory_order_seq_cst);

@@ -41,6 +41,9 @@ void mailbox_fini(struct mailbox *box);
 
 /* Any thread. Wakes the receiver when it sleeps. */
 void mail_post(struct mailbox *box, struct mail *mail);
+/* Any thread. As mail_post(), in the same queue and with the same release, but a sleeping receiver
+ * runs the mail only when its timer or a later mail wakes it. */
+void mail_post_lazy(struct mailbox *box, struct mail *mail);
 /* Any thread: wakes the receiver if it sleeps, for what was left elsewhere (a ring, a flag) before
  * this call; the receiver looks there again between mailbox_sleep_begin() and its wait. */
 void mailbox_wake(struct mailbox *box);

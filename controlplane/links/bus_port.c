@@ -234,6 +234,7 @@ static void on_frame(struct bus_frame *frame, void *control_end)
     struct bus_conn *c = frame->link->control_state;
     if (c->state == CONN_UP && !p->stopped)
         frame->known = p->user->frame(p->arg, c->id, frame);
+    frame->returns_lazily &= c->state == CONN_UP; /* otherwise its release waits for the frame */
     bus_frame_give_back(frame);
 }
 
@@ -482,6 +483,8 @@ void bus_port_send(struct bus_port *p, cluster_link_id id, struct cluster_frame 
     c->client_bytes += send->send.from_client ? frame->len : 0;
     frame->refs++;
     behind_note(c);
+    /* Publishers wait only for a link that is behind, and then for this send or a later one. */
+    send->send.returns_lazily = !c->behind && !from_client;
     bus_send_post(&send->send);
 }
 

@@ -31,11 +31,14 @@ struct bus_end {
     uint32_t asked_count; /* clients' messages that control has */
     bool trusted;         /* control has accepted a client's message from sender */
     uint8_t sender[BUS_NAME_SIZE];
+    struct bus_ping_fields {
+        uint64_t epoch, offset, digest;
+    } last_ping;
     /* Out. */
     bool in_shard;
     uint64_t half_full_ran_us; /* the queue of SPUBLISH frames was at most half full until then */
-    struct bus_send *sending;         /* partly in the stream; NULL: none */
-    uint32_t send_pos;                /* that many bytes of it, before packing */
+    struct bus_send *sending;  /* partly in the stream; NULL: none */
+    uint32_t send_pos;         /* that many bytes of it, before packing */
     struct bus_queue frames, clients; /* not begun yet; clients' messages go last */
     bool pong_due;
     enum cluster_dialect pong_dialect;
@@ -56,11 +59,11 @@ struct bus_links {
     struct bus_end *large;  /* whose framer is above BUS_FRAME_MAX */
     bool large_lent;        /* control has a large frame, or it waits here */
     struct bus_frame *lent; /* all that control has */
-    uint64_t round_us;  /* the last round */
-    uint64_t ran_us;    /* as in bus_mail.h */
-    uint64_t logged_us; /* the last line about a peer's fault */
-    uint32_t unlogged;  /* faults since */
-    bool answered;      /* since bus_links_answered() was asked */
+    uint64_t round_us;      /* the last round */
+    uint64_t ran_us;        /* as in bus_mail.h */
+    uint64_t logged_us;     /* the last line about a peer's fault */
+    uint32_t unlogged;      /* faults since */
+    bool answered;          /* since bus_links_answered() was asked */
     bool ended;
 };
 

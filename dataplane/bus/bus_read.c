@@ -150,6 +150,10 @@ static void frame_lend(struct bus_end *e, struct bus_frame *frame)
     if (from_client && bypasses_control(e, frame))
         return;
     e->asked_count += from_client;
+    /* Before the link stops for lent bytes, a later frame is lent whose return wakes the lcore. */
+    bool has_room = e->lent_bytes < BUS_LINK_LENT_MAX / 2;
+    frame->returns_lazily = e->known && has_room && bus_type_is_ping(frame->message.header.type);
+    frame->repeats &= frame->returns_lazily;
     bus_frame_post(frame);
 }
 
@@ -170,7 +174,15 @@ static bool supersedes(const struct bus_end *e, const struct bus_frame *frame)
     return e->waiting[e->waiting_count - 1]->message.header.type == BUS_PING;
 }
 
-static void frame_accept(struct bus_end *e, struct bus_frame *frame)
+/* Remembers a PING's changing fields. Returns true if they are those of the previous PING. */
+static bool ping_fields_repeat(struct bus_end *e, const struct bus_header *h)
+{
+    struct bus_ping_fields last = e->last_ping;
+    e->last_ping = (struct bus_ping_fields){h->current_epoch, h->offset, h->records_digest};
+    return memcmp(&last, &e->last_ping, sizeof(last)) == 0;
+}
+
+static void frame_accept(struct bus_end *e, struct bus_frame *frame, bool was_short)
 {
     const struct bus_message *m = &frame->message;
     metric_inc(bus_frames_received);
@@ -178,8 +190,11 @@ static void frame_accept(struct bus_end *e, struct bus_frame *frame)
     bus_packer_note(&e->packer, m);
     if (m->header.type == BUS_PING || m->header.type == BUS_MEET)
         frame->answered = bus_end_answer(e, m);
+    if (m->header.type == BUS_PING)
+        frame->repeats = ping_fields_repeat(e, &m->header) && was_short && frame->answered;
     if (supersedes(e, frame)) {
         metric_inc(bus_pings_superseded);
+        frame->repeats = false; /* it carries the news of the one that it replaces */
         bus_frame_free(e->all, e->waiting[e->waiting_count - 1]);
         e->waiting[e->waiting_count - 1] = frame;
         return;
@@ -299,7 +314,7 @@ static void take_frame(struct bus_end *e, struct slice bytes)
     enum bus_verdict v = bus_decode(slice_from(frame->bytes, len), &limits, &frame->message, &why);
     if (v == BUS_OK) {
         bytes_classify(&frame->message, bytes.len);
-        frame_accept(e, frame);
+        frame_accept(e, frame, bytes.len == BUS_SHORT_SIZE);
         return;
     }
     frame->message.frame = slice_from(frame->bytes, len);

@@ -30,12 +30,17 @@ static void letter_run(struct mail *mail, void *receiver)
     free(letter);
 }
 
-static void post(unsigned sender, unsigned number)
+static struct mail *letter_new(unsigned sender, unsigned number)
 {
     struct letter *letter = malloc(sizeof(*letter));
     CHECK(letter);
     *letter = (struct letter){.mail.run = letter_run, .sender = sender, .number = number};
-    mail_post(&box, &letter->mail);
+    return &letter->mail;
+}
+
+static void post(unsigned sender, unsigned number)
+{
+    mail_post(&box, letter_new(sender, number));
 }
 
 static void first_posts(void)
@@ -92,6 +97,18 @@ static void no_wakeup_is_lost(void)
     CHECK(!asleep || received[0] == 1 || !box.sleeping);
 }
 
+static void second_posts_lazily(void)
+{
+    mail_post_lazy(&box, letter_new(1, 0));
+}
+
+/* The lazy mail, even if it is half linked, neither hides the other one nor is lost. */
+static void lazy_mail_follows(void)
+{
+    no_wakeup_is_lost();
+    both_arrive();
+}
+
 /* ---- the ring of log lines ---- */
 
 static struct log_ring ring;
@@ -133,6 +150,8 @@ const struct model_scenario mailbox_scenarios[] = {
      .mutants = {"mailbox_link rmw"}},
     {"post_to_sleeper", setup, .threads = {first_posts, sleep_twice}, .finish = no_wakeup_is_lost,
      .mutants = {"mailbox_link rmw", "mail_post load", "mailbox_sleep_begin fence"}},
+    {"post_lazily", setup, .threads = {first_posts, second_posts_lazily, receive_then_sleep},
+     .finish = lazy_mail_follows, .mutants = {"mail_post load", "mailbox_sleep_begin fence"}},
     {"wake_sleeper", setup, .threads = {leave_work, sleep_twice}, .finish = no_wakeup_is_lost,
      .mutants = {"mailbox_wake fence", "mailbox_sleep_begin fence"}},
     {"log_line", setup_empty_ring, .threads = {push_line, push_line, pop_line},
