@@ -54,7 +54,7 @@ if cmocka.found()
                   'gossip/cluster_failure', 'gossip/cluster_join', 'migration/open_slots', 'migration/slot_handover',
                   'migration/slot_jobs', 'print/cluster_fingerprint', 'print/cluster_ports', 'step/cluster_input',
                   'sync/sync', 'sync/sync_slots',
-                  'gossip/cluster_address', 'gossip/cluster_records']
+                  'gossip/cluster_address', 'gossip/cluster_alert', 'gossip/cluster_records']
     test('cluster/' + fs.name(path),
       executable(fs.name(path) + '_test', path + '_test.c', link_with: cluster_test_lib,
         dependencies: [cluster_dep, cmocka]),

@@ -12,6 +12,7 @@
 #define START_US (3 * SECOND)
 #define PHASES 4
 #define PHASE_CUTS_MAX 7
+#define WIDE_EVERY 8 /* seeds */
 
 enum cut_kind {
     CUT_BOTH,    /* all packets between the two */
@@ -253,7 +254,9 @@ static void faults_change(struct sim *sim)
     for (unsigned i = 0; i < sim->count; i++)
         if (!sim->nodes[i].running && sim_chance(sim, 600))
             sim_node_start(&sim->nodes[i]);
-    for (uint64_t left = sim_random(sim, 0, PHASE_CUTS_MAX); left > 0; left--) {
+    for (uint64_t left =
+             sim_random(sim, 0, PHASE_CUTS_MAX * (sim->count / NODES + (sim->count < NODES)));
+         left > 0; left--) {
         struct cut cut = {.kind = (enum cut_kind)rng_below(&sim->rng, CUT_KINDS)};
         cut.from = (unsigned)rng_below(&sim->rng, sim->count);
         cut.to = (unsigned)rng_below(&sim->rng, sim->count);
@@ -264,11 +267,14 @@ static void faults_change(struct sim *sim)
 
 void sim_cuts_random_run(const struct sim_cuts_run *run)
 {
-    static const uint32_t timeouts_ms[] = {500, 1000, 1000, 2000, 5000};
+    static const uint32_t timeouts_ms[] = {500, 1000, 1000, 2000, 5000, 15000};
     struct sim_promises p;
     struct rng rng;
     rng_seed(&rng, run->number);
     struct sim_options options = {.primaries = SHARDS + (unsigned)rng_below(&rng, 3)};
+    /* With more primaries, most pairs do not watch each other. */
+    if (run->number % WIDE_EVERY == 0)
+        options.primaries += SHARDS;
     options.nodes = 2 * options.primaries - 1 + (unsigned)rng_below(&rng, 4);
     options.timeout_ms = timeouts_ms[rng_below(&rng, count_of(timeouts_ms))];
     struct sim *sim = run_begin(run, options, "random", &p);

@@ -14,6 +14,7 @@
 #define STAY_US (1 * SECOND)
 /* A stock node undoes FAIL only on a PONG to itself, and gossip spares its PINGs. */
 #define STOCK_US (60 * SECOND)
+#define WIDE_EVERY 8 /* seeds */
 #define SEED_MIX UINT64_C(0x5851f42d4c957f2d)
 
 static void options_choose(struct sim_options *options, const struct sim_run *run)
@@ -23,6 +24,9 @@ static void options_choose(struct sim_options *options, const struct sim_run *ru
     rng_seed(&rng, run->seed * SEED_MIX);
     *options = (struct sim_options){.seed = run->seed, .mutant = run->mutant, .trace = run->trace};
     options->primaries = rng_below(&rng, 4) ? 3 : 2 + (unsigned)rng_below(&rng, 3);
+    /* With more primaries, most pairs do not watch each other. */
+    if (run->seed % WIDE_EVERY == 0)
+        options->primaries += 4;
     options->nodes = options->primaries + 1 + (unsigned)rng_below(&rng, options->primaries + 1);
     options->timeout_ms = timeouts_ms[rng_below(&rng, count_of(timeouts_ms))];
     if (rng_below(&rng, 2))
