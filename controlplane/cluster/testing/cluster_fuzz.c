@@ -159,9 +159,10 @@ static void records_write(struct world *w, struct bus_writer *writer)
 {
     struct text text = {0};
     uint8_t slots[BUS_SLOTS_SIZE], version[8];
-    unsigned type = take(&w->in) % 7, bits = take(&w->in);
+    enum { RECORD_TYPES = NODE_ALERT + 1 - RECORDS_SUMS, VOUCH_TYPES = 4 };
+    unsigned type = take(&w->in) % (RECORD_TYPES + VOUCH_TYPES), bits = take(&w->in);
     const char *id = ids[take(&w->in) % NODES];
-    type += type < 3 ? RECORDS_VERSIONS : ELECTION_DOUBT - 3;
+    type += type < RECORD_TYPES ? RECORDS_SUMS : ELECTION_DOUBT - RECORD_TYPES;
     if (type == RECORDS) {
         struct node_record record = {.id = (const uint8_t *)id, .flags = (uint8_t)bits};
         record.shard_id = (const uint8_t *)ids[take(&w->in) % NODES];
@@ -172,7 +173,21 @@ static void records_write(struct world *w, struct bus_writer *writer)
         record.suspects = slice_from(ids[take(&w->in) % NODES], bits & 64 ? BUS_NAME_SIZE : 0);
         slots_fill(&w->in, slots);
         node_record_encode(&text, &record, slots);
+    } else if (type == RECORDS_SUMS) {
+        slots_fill(&w->in, slots);
+        text_append(&text, (const char *)slots, (1 + bits % 64) * 32);
+    } else if (type == NODE_ADDRESSES) {
+        uint8_t bytes[BUS_GOSSIP_SIZE] = {0};
+        struct bus_gossip entry = {.name = (const uint8_t *)id, .flags = (uint16_t)bits};
+        entry.ip = slice_str(take(&w->in) % 4 ? "10.0.0.9" : "");
+        entry.port = entry.cport = (uint16_t)take(&w->in);
+        bus_gossip_store(bytes, &entry);
+        text_append(&text, (const char *)bytes, sizeof(bytes));
+    } else if (type == NODE_QUERY || type == NODE_ALERT) {
+        text_append(&text, id, BUS_NAME_SIZE);
     } else if (type < RECORDS) {
+        const uint8_t buckets[] = {0, take(&w->in) % 8 ? 8 : (uint8_t)bits, (uint8_t)take(&w->in)};
+        text_append(&text, (const char *)buckets, sizeof(buckets));
         bus_store64(version, bits & 128 ? UINT64_MAX >> (bits & 31) : bits);
         text_append(&text, id, BUS_NAME_SIZE);
         text_append(&text, (const char *)version, sizeof(version));
@@ -180,6 +195,8 @@ static void records_write(struct world *w, struct bus_writer *writer)
         text_printf(&text, "%u %s", bits, id);
     }
     size_t len = text.len < 4096 ? text.len : 4096;
+    if (take(&w->in) % 8 == 7)
+        len = take(&w->in) % (len + 1);
     bus_write_module(writer, CLUSTER_MODULE_ID, (uint8_t)type, slice_from(text.data, len));
     free(text.data);
 }
