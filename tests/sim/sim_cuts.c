@@ -100,7 +100,7 @@ static void step_down(struct sim_promises *p, struct sim_node *primary)
     sim_node_crash(primary, SIM_END_CLOSED);
 }
 
-/* As redis-cli does it, which reaches every node. Only the two primaries are told. */
+/* As redis-cli does it, which reaches every node. Only the two primaries get the commands. */
 static void migrate(struct sim_promises *p, unsigned shard)
 {
     struct sim *sim = p->sim;

@@ -148,7 +148,7 @@ static void retry_extend(struct cluster *c, struct cluster_node *n)
         c->records.retry_us = c->now_us + RETRY_US;
 }
 
-/* Returns true if a voter that this node hears still reaches n. */
+/* Returns true if a voter that is not silent still reaches n. */
 static bool is_attested(const struct cluster *c, const struct cluster_node *n)
 {
     for (uint32_t i = 0; i < c->node_count; i++) {

@@ -201,7 +201,7 @@ static void a_demoted_primary_names_the_new_owner(void **state)
 }
 
 /* The flags are planted, as a Redis majority's FAIL would set them. */
-static void a_voter_that_hears_the_primary_denies(void **state)
+static void a_voter_that_reaches_the_primary_denies(void **state)
 {
     start(3, 6);
     entry(1, 0)->flags |= BUS_NODE_FAIL;
@@ -314,7 +314,7 @@ int main(void)
         cmocka_unit_test_teardown(a_refuted_fail_message_is_ignored, end),
         cmocka_unit_test_teardown(a_fail_message_may_overtake_the_records, end),
         cmocka_unit_test_teardown(a_demoted_primary_names_the_new_owner, end),
-        cmocka_unit_test_teardown(a_voter_that_hears_the_primary_denies, end),
+        cmocka_unit_test_teardown(a_voter_that_reaches_the_primary_denies, end),
         cmocka_unit_test_teardown(voters_in_a_minority_vouch_for_each_other, end),
         cmocka_unit_test_teardown(an_open_vote_prevents_a_vouch, end),
         cmocka_unit_test_teardown(the_end_of_a_doubt_restarts_the_election, end),

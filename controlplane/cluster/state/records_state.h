@@ -32,7 +32,7 @@ struct records {
     bool review;      /* the FAIL flags must be checked against the records */
     uint64_t digest;  /* 0: it must be computed again */
     uint64_t reviewed_view, review_us; /* of the last review; the earliest time of the next */
-    /* This voter has a new suspect, which all nodes are told of, but not before that time. */
+    /* This voter has a new suspect, and sends its record to all nodes, not before that time. */
     bool reports_due;
     uint64_t reports_us;
     /* The record has changed since it was last sent to all nodes; it is not sent before that time.

@@ -261,13 +261,13 @@ static void copies_follow(unsigned shard)
 static bool replacement_check(unsigned shard)
 {
     struct shard *s = &shards[shard];
-    unsigned primary = leaders[shard], candidate = NOBODY;
+    unsigned primary = leaders[shard], candidate = NO_NODE;
     each_in (node, electable_replicas(shard)) {
         if (has_majority(reach_direct(node) & ~reach_direct(primary), voters_now()))
             candidate = node;
     }
-    since_update(&s->replaceable_ns, candidate != NOBODY);
-    if (candidate == NOBODY)
+    since_update(&s->replaceable_ns, candidate != NO_NODE);
+    if (candidate == NO_NODE)
         return true;
     problem_set("%s could replace %s", name_of(candidate), name_of(primary));
     return is_kept("3: no failover", problem,

@@ -35,13 +35,14 @@ const char *entry_text(const struct entry *entry)
     if (entry->is_primary)
         sprintf(text, "primary of [%s] in epoch %lu", entry->slots, entry->epoch);
     else
-        sprintf(text, "replica of %s", entry->primary != NOBODY ? nodes[entry->primary].name : "?");
+        sprintf(text, "replica of %s",
+                entry->primary != NO_NODE ? nodes[entry->primary].name : "?");
     return text;
 }
 
 static unsigned place_of(const struct server *n)
 {
-    return n != NULL ? (unsigned)(n - nodes) : NOBODY;
+    return n != NULL ? (unsigned)(n - nodes) : NO_NODE;
 }
 
 static void line_read(struct view *view, const char *line)
@@ -53,7 +54,7 @@ static void line_read(struct view *view, const char *line)
                &entry.epoch, entry.slots) < 4)
         return;
     unsigned node = place_of(node_with_id(id));
-    if (node == NOBODY) /* in a handshake */
+    if (node == NO_NODE) /* in a handshake */
         return;
     entry.is_primary = strstr(flags, "master") != NULL;
     entry.primary = (uint16_t)place_of(node_with_id(primary));

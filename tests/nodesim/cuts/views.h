@@ -3,13 +3,13 @@
 #include "reach.h"
 #include "world.h"
 
-#define NOBODY PLACES
+#define NO_NODE PLACES
 #define WRITE_PAUSE_NS (200 * MS)
 
 /* A line of CLUSTER NODES. It has no padding, so that memcmp() can compare it. */
 struct entry {
     uint64_t epoch;   /* the config epoch of a primary with slots, or 0 */
-    uint16_t primary; /* NOBODY: it is no replica */
+    uint16_t primary; /* NO_NODE: it is no replica */
     bool is_known, is_primary;
     char slots[124];
 };
