@@ -95,7 +95,7 @@ static void gossip_entry(struct stock *s, struct stock_peer *sender, const struc
     if (!failing && n->ping_sent_ms == 0 && report_count(s, n) == 0) {
         uint64_t pong_ms = g->pong_received_s * 1000ull;
         uint64_t ago_ms = pong_ms >= s->wall_ms ? 0 : s->wall_ms - pong_ms;
-        if (pong_ms <= s->wall_ms + 500 && s->now_ms - ago_ms > n->pong_ms)
+        if (pong_ms <= s->wall_ms + 500 && ago_ms < s->now_ms - n->pong_ms)
             n->pong_ms = s->now_ms - ago_ms;
     }
     if (stock_has(n, BUS_NODE_FAIL | BUS_NODE_PFAIL) && !failing && !(g->flags & BUS_NODE_NOADDR) &&
