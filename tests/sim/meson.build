@@ -5,6 +5,7 @@ sim_lib = static_library('sim', 'sim_check.c', 'sim_cluster.c', 'sim_cuts.c', 's
   'stock_election.c', 'stock_frame.c', 'stock_node.c', 'stock_packet.c',
   dependencies: [cluster_dep, test_helpers])
 sim = executable('sim', 'sim_main.c', link_with: sim_lib, dependencies: [cluster_dep, test_program])
+sim_traffic = executable('sim-traffic', 'traffic_test.c', link_with: sim_lib, dependencies: [cluster_dep, test_program])
 executable('cluster-sim-bench', '../../bench/cluster/sim/cluster_sim_bench.c', link_with: sim_lib,
   dependencies: cluster_dep)
 
@@ -14,5 +15,6 @@ test('sim/scenarios', sim, args: ['--scenario', 'all'], suite: 'sim', timeout: 3
 test('sim/cuts', sim, args: ['--cuts', 'cases', '--every', '97'], suite: 'sim', timeout: 300)
 test('sim/cuts_random', sim, args: ['--cuts', 'random', '--seeds', '60'], suite: 'sim', timeout: 300)
 test('sim/cuts_all', sim, args: ['--cuts', 'cases', '--jobs', '2'], suite: 'sim', timeout: 3600)
+test('sim/traffic', sim_traffic, suite: 'sim', timeout: 300)
 test('sim/mutants', sim, args: ['--mutants'], suite: 'sim', timeout: 600)
 test('sim/same', sim, args: ['--same'], suite: 'sim', timeout: 120)

@@ -72,6 +72,7 @@ struct sim_options {
     enum cluster_spread spread;
     bool blank;     /* nodes that know nobody; else they start as a cluster */
     bool unchecked; /* for measurements */
+    bool timed;     /* measure the CPU time of each step */
     bool trace;     /* print what happens */
     unsigned mutant;
 };

@@ -306,12 +306,12 @@ static void step(struct sim_node *node, struct cluster_event *event)
     node->event_us = event->now_us;
     node->event_kind = event->kind;
     node->steps++;
-    uint64_t start_ns = sim->options.unchecked ? cpu_ns() : 0;
+    uint64_t start_ns = sim->options.timed ? cpu_ns() : 0;
     if (node->is_stock)
         stock_step(node->stock, event, &actions);
     else
         cluster_step(node->c, event, &actions);
-    if (sim->options.unchecked) {
+    if (sim->options.timed) {
         uint64_t spent_ns = cpu_ns() - start_ns;
         node->steps_ns += spent_ns;
         node->frames_ns += event->kind == CLUSTER_EVENT_FRAME ? spent_ns : 0;
