@@ -8,16 +8,19 @@ Each cluster has one of the SIZES, half of its nodes are replicas, and the node 
   secret     the same for slotwire with a cluster secret
   migrating  bytes while SLOTS_PER_SECOND empty slots migrate, during WINDOW seconds
   replica    bytes during three node timeouts after SIGSTOP of a replica
-  primary    the same for a primary, and the time until its replica is promoted
+  primary    the same for STOPPED primaries, and the time until the last of their replicas is promoted
   short      idle bytes with a node timeout of 1 s
+  loaded     elections during WINDOW seconds of load and stalls, with a node timeout of 1 s; not a default
 
 Ratios compare slotwire with the first other one of the SERVERS. A run with join, idle and several sizes draws PLOT, which
 includes the results of scripts/bench cluster-sim if the file SIMULATED exists.
 A run takes about ten minutes, and one with SIZES=6 CASES=idle less than one."""
 import contextlib
 import os
+import random
 import signal
 import statistics
+import subprocess
 import sys
 import time
 from collections.abc import Callable, Iterator
@@ -25,16 +28,21 @@ from pathlib import Path
 
 from bench.cluster.gossip import report
 from bench.cluster.gossip.cluster import OWN, WITH_SECRET, Cluster, Kind, Server
-from tests.lib.cluster import SLOTS, Failed, end_with
+from bench.suite.measure import running
+from tests.lib.cluster import SLOTS, Failed, end_with, slot_tags
 
-ALL_CASES = "join", "idle", "secret", "migrating", "replica", "primary", "short"
+ALL_CASES = "join", "idle", "secret", "migrating", "replica", "primary", "short", "loaded"
 CASES, SIZES = os.environ["CASES"].split(), sorted(map(int, os.environ["SIZES"].split()), reverse=True)
 WINDOW_S, SLOTS_PER_S, ROUNDS = float(os.environ["WINDOW"]), float(os.environ["SLOTS_PER_SECOND"]), int(os.environ["ROUNDS"])
+STOPPED = int(os.environ["STOPPED"])
 TIMEOUT_MS, SHORT_TIMEOUT_MS = 15000, 1000
 SETTLE_S = 20  # after a change, until the traffic is steady
 FAILING_S = 3 * TIMEOUT_MS / 1000
 SHORT_SETTLE_S, SHORT_WINDOW_S = 5, 10
 POLL_S = 0.02
+STALL_S = 0.2, 0.8  # shorter than the node timeout, so no stall justifies a failover
+STALL_GAP_S = 0.2
+LOAD = "-c", "10", "-P", "64", "-r", "10000", "-l", "-q"
 NODES_MIN = 6  # the other primaries must be a majority
 # Limits for concurrent clusters, so that two CPUs are not saturated.
 CONCURRENT_NODES, SHORT_CONCURRENT_NODES = 300, 100
@@ -117,36 +125,39 @@ def migrating(clusters: list[Cluster]) -> None:
 
 
 @contextlib.contextmanager
-def stopped(case: str, clusters: list[Cluster], victim: Callable[[Cluster], Server]) -> Iterator[float]:
-    """Stops a node of each cluster for FAILING_S, during which the body runs. Yields the time of the stop."""
+def stopped(case: str, clusters: list[Cluster], victims: Callable[[Cluster], list[Server]]) -> Iterator[float]:
+    """Stops nodes of each cluster for FAILING_S, during which the body runs. Yields the time of the stop."""
     with counting(case, clusters):
         began = time.monotonic()
         for cluster in clusters:
-            victim(cluster).process.send_signal(signal.SIGSTOP)
+            for node in victims(cluster):
+                node.process.send_signal(signal.SIGSTOP)
         yield began
         time.sleep(max(0, began + FAILING_S - time.monotonic()))
     for cluster in clusters:
-        if sum("fail" in flags for flags in cluster.nodes[0].flags()) != 1:
-            raise Failed(f"{cluster} has not marked exactly one node as failed")
-        victim(cluster).process.send_signal(signal.SIGCONT)
+        if sum("fail" in flags for flags in cluster.nodes[0].flags()) != len(victims(cluster)):
+            raise Failed(f"{cluster} has not marked exactly the stopped nodes as failed")
+        for node in victims(cluster):
+            node.process.send_signal(signal.SIGCONT)
 
 
 def replica_failing(clusters: list[Cluster]) -> None:
-    with stopped("replica", clusters, lambda cluster: cluster.replicas[-1]):
+    with stopped("replica", clusters, lambda cluster: cluster.replicas[-1:]):
         pass
 
 
 def primary_failing(clusters: list[Cluster]) -> None:
     waiting = list(clusters)
-    with stopped("primary", clusters, lambda cluster: cluster.primaries[-1]) as began:
+    with stopped("primary", clusters, lambda cluster: cluster.primaries[-STOPPED:]) as began:
         while waiting:
             time.sleep(POLL_S)
             elapsed_s = time.monotonic() - began
             if elapsed_s > FAILING_S:
-                raise Failed(f"{waiting[0]} has not replaced its stopped primary")
-            for cluster in [cluster for cluster in waiting if cluster.replicas[-1].call("ROLE")[0] == b"master"]:
-                figures["failover", cluster.kind.size, cluster.kind.server] = elapsed_s
-                waiting.remove(cluster)
+                raise Failed(f"{waiting[0]} has not replaced its stopped primaries")
+            for cluster in list(waiting):
+                if all(node.call("ROLE")[0] == b"master" for node in cluster.replicas[-STOPPED:]):
+                    figures["failover", cluster.kind.size, cluster.kind.server] = elapsed_s
+                    waiting.remove(cluster)
 
 
 def disturbed(kinds: list[Kind]) -> None:
@@ -161,6 +172,35 @@ def disturbed(kinds: list[Kind]) -> None:
                 cluster.wait_healthy()
             time.sleep(SETTLE_S)
             step(clusters)
+
+
+def loaded(cluster: Cluster) -> None:
+    """Counts the elections while clients saturate every primary and random nodes stall, one at a time."""
+    def epoch() -> int:
+        return max(int(node.info()["cluster_current_epoch"]) for node in cluster.nodes)
+
+    def client_start(shard: int) -> subprocess.Popen[str]:
+        key = f"{{{tags[SLOTS * shard // len(cluster.primaries)].decode()}}}__rand_int__"
+        command = ["redis-benchmark", "-s", cluster.primaries[shard].host, *LOAD, "SET", key, "value"]
+        return stack.enter_context(running(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL))
+
+    time.sleep(SHORT_SETTLE_S)
+    tags, rng, first_epoch, errors = slot_tags(), random.Random(1), epoch(), 0
+    with contextlib.ExitStack() as stack:
+        clients = [client_start(shard) for shard in range(len(cluster.primaries))]
+        end = time.monotonic() + WINDOW_S
+        while time.monotonic() < end:
+            process = rng.choice(cluster.nodes).process
+            process.send_signal(signal.SIGSTOP)
+            time.sleep(rng.uniform(*STALL_S))
+            process.send_signal(signal.SIGCONT)
+            time.sleep(STALL_GAP_S)
+            for shard, client in enumerate(clients):
+                if client.poll() is not None:  # after an error reply, such as CLUSTERDOWN
+                    clients[shard] = client_start(shard)
+                    errors += 1
+    figures["loaded_elections", cluster.kind.size, cluster.kind.server] = epoch() - first_epoch
+    figures["loaded_clients_failed", cluster.kind.size, cluster.kind.server] = errors
 
 
 def measure(programs: dict[str, str]) -> None:
@@ -181,6 +221,10 @@ def measure(programs: dict[str, str]) -> None:
         for batch in batches(kinds(programs), SHORT_CONCURRENT_NODES):
             with formed(batch, SHORT_TIMEOUT_MS) as clusters:
                 idle("short", clusters, SHORT_SETTLE_S, SHORT_WINDOW_S)
+    if "loaded" in CASES:
+        for kind in kinds(programs):
+            with formed([kind], SHORT_TIMEOUT_MS) as clusters:
+                loaded(*clusters)
 
 
 def main() -> None:
@@ -191,6 +235,8 @@ def main() -> None:
         sys.exit(f"SIZES must be even numbers of at least {NODES_MIN}")
     if "migrating" in CASES and not 1 <= WINDOW_S * SLOTS_PER_S < SLOTS // (SIZES[0] // 2):
         sys.exit("WINDOW times SLOTS_PER_SECOND must be at least 1, and less than the slots of one primary")
+    if not 1 <= STOPPED < SIZES[-1] / 4:
+        sys.exit("STOPPED must be at least 1, and less than half of the primaries")
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that the servers are killed
     try:
         measure(programs)

@@ -27,6 +27,8 @@ METRICS = {
     "migrating_bytes": Metric("B/s", 0, 1),
     "short_bytes": Metric("B/s", 0, 1),
     "failover": Metric("s", 2),
+    "loaded_elections": Metric("count", 0),
+    "loaded_clients_failed": Metric("count", 0),
     "join": Metric("s", 2, 0.5, LARGE),
 }
 
@@ -39,16 +41,18 @@ def verdict(metric: Metric, size: int, ratio: float) -> str:
 
 def table_print(figures: Figures, peer: str) -> None:
     lines = []
-    print(f"{'for each node':20}{'nodes':>6}  {'server':16}{'value':>10}{peer:>12}{'ratio':>7}{'goal':>6}")
+    print(f"{'for each node':29}{'nodes':>6}  {'server':16}{'value':>10}{peer:>12}{'ratio':>7}{'goal':>6}")
     for name, metric in METRICS.items():
         for size, server in sorted(key[1:] for key in figures if key[0] == name):
             value, other = figures[name, size, server], figures.get((name, size, peer))
             lines.append(f"gossip {name}_{size}_{server} {value:.{metric.decimals}f} {metric.unit}")
             if server == peer:
                 continue
-            row = f"{f'{name}, {metric.unit}':20}{size:6}  {server:16}{value:10.{metric.decimals}f}"
+            row = f"{f'{name}, {metric.unit}':29}{size:6}  {server:16}{value:10.{metric.decimals}f}"
+            if other is not None:
+                row += f"{other:12.{metric.decimals}f}"
             if other:
-                row += f"{other:12.{metric.decimals}f}{value / other:7.2f}{verdict(metric, size, value / other)}"
+                row += f"{value / other:7.2f}{verdict(metric, size, value / other)}"
                 lines.append(f"gossip {name}_{size}_{server}_ratio {value / other:.2f} x")
             print(row)
     print("", *lines, sep="\n")

@@ -2,21 +2,21 @@
  * primaries, node timeout 15 s, nothing wrong. Prints one line:
  *
  *   nodes mode converged_p50_ms converged_ms bytes_per_node_s messages_per_node_s
- *   cpu_us_per_message gossip_entries_per_message core_percent
+ *   cpu_us_per_message bytes_per_message core_percent
  *
- * converged: a replica takes over; until half of, and all others know it. CPU per message is
- * that of cluster_step() for it, the core's share that of all steps (ticks, replication status,
- * files too), in one process, whose caches hold the states of all nodes: a node that is alone on
- * its machine is faster. */
+ * Traffic and CPU time are those of the idle cluster during SECONDS. Bytes include the allowance
+ * of sim_traffic.h for TCP/IP. A replica then takes over, and "converged" is the time until half
+ * of the nodes, and all of them, know its new epoch. CPU per message is that of cluster_step() for
+ * it, the core's share that of all steps (ticks, replication status, files too), in one process,
+ * whose caches hold the states of all nodes: a node that is alone on its machine is faster. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
 #include "check.h"
-#include "sim.h"
+#include "sim_traffic.h"
 
 #define TIMEOUT_MS 15000
-#define WARM_US (TIMEOUT_MS * MS / 2 + 2 * SECOND) /* all have started and have their links */
 #define CLOCK_LOOKS 100000
 #define LOOK_US (5 * MS)
 #define CONVERGE_LONGEST_US (300 * SECOND)
@@ -27,9 +27,8 @@ struct totals {
 
 static struct totals totals_get(const struct sim *sim)
 {
-    struct totals t = {0};
+    struct totals t = {.bytes = sim_traffic_bytes(sim)};
     for (unsigned i = 0; i < sim->count; i++) {
-        t.bytes += sim->nodes[i].bytes_out;
         t.messages += sim->nodes[i].frames_in;
         t.steps += sim->nodes[i].steps;
         t.steps_ns += sim->nodes[i].steps_ns;
@@ -58,9 +57,8 @@ static unsigned knowing(const struct sim *sim, const char *id, uint64_t epoch)
     return count;
 }
 
-/* Times until half of, and all nodes know that a replica has taken over; runs for so long, or for
- * least_us. */
-static void converge(struct sim *sim, uint64_t least_us, uint64_t *half_us, uint64_t *all_us)
+/* Times until half of, and all nodes know that a replica has taken over. */
+static void converge(struct sim *sim, uint64_t *half_us, uint64_t *all_us)
 {
     struct sim_node *first = &sim->nodes[sim->options.primaries];
     uint64_t start_us = sim->now_us;
@@ -76,13 +74,15 @@ static void converge(struct sim *sim, uint64_t least_us, uint64_t *half_us, uint
         if (count == sim->count)
             *all_us = sim->now_us - start_us;
     }
-    if (sim->now_us - start_us < least_us)
-        sim_run(sim, start_us + least_us - sim->now_us);
+    if (*all_us == 0)
+        sim_fail(sim, "the nodes do not agree after %llu s", CONVERGE_LONGEST_US / SECOND);
 }
 
 int main(int argc, char **argv)
 {
-    static const char *const modes[] = {"both", "rumour", "ring"};
+    static const char *const modes[] = {[CLUSTER_SPREAD_BOTH] = "both",
+                                        [CLUSTER_SPREAD_RUMOUR] = "rumour",
+                                        [CLUSTER_SPREAD_RING] = "ring"};
     if (argc != 4) {
         fprintf(stderr, "cluster-sim-bench NODES both|rumour|ring SECONDS\n");
         return 2;
@@ -93,26 +93,29 @@ int main(int argc, char **argv)
     for (unsigned i = 0; i < count_of(modes); i++)
         if (strcmp(argv[2], modes[i]) == 0)
             options.spread = (enum cluster_spread)i;
-    uint64_t seconds = strtoull(argv[3], NULL, 10); /* at least */
+    uint64_t seconds = strtoull(argv[3], NULL, 10);
     if (options.nodes < 4 || options.nodes > CLUSTER_NODES_MAX / 2 || seconds == 0)
         return 2;
     struct sim *sim = sim_new(&options);
-    sim_run(sim, WARM_US);
+    sim_run(sim, sim_traffic_warm_up_us(sim));
     struct totals before = totals_get(sim);
-    uint64_t half_us, all_us, start_us = sim->now_us;
-    converge(sim, seconds * SECOND, &half_us, &all_us);
+    sim->options.timed = true;
+    sim_run(sim, seconds * SECOND);
+    sim->options.timed = false;
     struct totals after = totals_get(sim);
-    double node_seconds = (double)options.nodes * (double)(sim->now_us - start_us) / (double)SECOND;
+    uint64_t half_us, all_us;
+    converge(sim, &half_us, &all_us);
+    double node_seconds = (double)options.nodes * (double)seconds;
     double messages = (double)(after.messages - before.messages);
+    CHECK(messages > 0);
     double look_ns = clock_ns();
     double steps_ns =
         (double)(after.steps_ns - before.steps_ns) - look_ns * (double)(after.steps - before.steps);
     double frames_ns = (double)(after.frames_ns - before.frames_ns) - look_ns * messages;
     double bytes = (double)(after.bytes - before.bytes);
-    double entries = messages > 0 ? (bytes / messages - BUS_HEADER_SIZE) / BUS_GOSSIP_SIZE : 0;
     printf("%u %s %.0f %.0f %.0f %.1f %.2f %.1f %.3f\n", options.nodes, argv[2],
            (double)half_us / 1000, (double)all_us / 1000, bytes / node_seconds,
-           messages / node_seconds, messages > 0 ? frames_ns / messages / 1000 : 0, entries,
+           messages / node_seconds, frames_ns / messages / 1000, bytes / messages,
            steps_ns / node_seconds / 1e7);
     sim_free(sim);
     return 0;

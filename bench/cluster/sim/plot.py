@@ -16,7 +16,8 @@ def panel(rows: list[list[str]], title: str, column: int) -> chart.Panel:
     sizes, values, _ = zip(*points)
     result = chart.Panel(title, chart.logarithmic_at(sizes, 'nodes'), chart.logarithmic(values), 320, 200)
     for mode, colour in COLOURS.items():
-        result.line([(x, y) for x, y, of in points if of == mode], chart.Style(colour), LEGEND[mode])
+        if curve := [(x, y) for x, y, of in points if of == mode]:
+            result.line(curve, chart.Style(colour), LEGEND[mode])
     return result
 
 
