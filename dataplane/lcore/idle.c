@@ -239,6 +239,8 @@ void idle_step(struct idle *i, bool had_work)
             rte_pause();
         return;
     }
+    if (l->bus != NULL && lcore_cron_advance(l)) /* heartbeats wake it often enough */
+        return;
     if (!polls)
         tcp_timers_postpone(l->tcp);
     uint64_t deadline_us = lcore_deadline_us(l);

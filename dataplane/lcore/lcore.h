@@ -71,6 +71,8 @@ struct lcore {
     struct low_memory low_memory;
     struct defrag_cycle defrag;
     uint64_t cron_due_us;
+    /* lcore_cron_advance() has advanced cron_due_us by this much. */
+    uint64_t cron_lead_us;
     bool cron_goes_on;    /* with the sessions of this background round */
     bool reclaims_lua;    /* script_reclaim_run() has more to do */
     uint32_t turn_rounds; /* for which deferred input has prolonged the turn of the clients */
@@ -115,6 +117,9 @@ bool lcore_round(struct lcore *l);
 void lcore_online(struct lcore *l);
 /* When the next timer of any kind is due. */
 uint64_t lcore_deadline_us(const struct lcore *l);
+/* Before a sleep: makes the periodic tasks due now if they are within half a period, which saves a
+ * wake-up. Their rate stays `hz`. Returns true if it has done so. */
+bool lcore_cron_advance(struct lcore *l);
 /* Notifies the tracking, subscribed and blocked clients of slots that have moved. */
 void lcore_follow_view(struct worker *w);
 

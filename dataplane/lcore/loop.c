@@ -251,6 +251,21 @@ void lcore_follow_view(struct worker *w)
     feeds_watch(w);
 }
 
+static uint64_t cron_period_us(const struct lcore *l)
+{
+    return 1000000 / (uint64_t)l->worker.config->hz;
+}
+
+bool lcore_cron_advance(struct lcore *l)
+{
+    uint64_t now_us = l->worker.now_us;
+    if (l->cron_due_us <= now_us || l->cron_due_us - now_us > cron_period_us(l) / 2)
+        return false;
+    l->cron_lead_us = l->cron_due_us - now_us;
+    l->cron_due_us = now_us;
+    return true;
+}
+
 static bool lcore_cron(struct lcore *l)
 {
     const struct config *config = l->worker.config;
@@ -261,7 +276,8 @@ static bool lcore_cron(struct lcore *l)
             l->reclaims_lua = script_reclaim_run(&l->worker);
         return l->cron_goes_on || l->reclaims_lua;
     }
-    l->cron_due_us = l->worker.now_us + 1000000 / (uint64_t)config->hz;
+    l->cron_due_us = l->worker.now_us + cron_period_us(l) + l->cron_lead_us;
+    l->cron_lead_us = 0;
     bool paused = atomic_load_explicit(&l->worker.node->cron_paused, memory_order_relaxed);
     l->cron_goes_on = !paused && session_cron(&l->worker, SESSION_CRON_BUDGET);
     tls_tick(l->worker.tls);

@@ -56,7 +56,9 @@ uint64_t repl_shell_next_us(const struct repl_shell *s)
     uint64_t poll_us = s->retired.grace != NULL ? clock_now_us() + GRACE_POLL_US : UINT64_MAX;
     uint64_t replica_us = repl_replica_next_us(s);
     poll_us = replica_us < poll_us ? replica_us : poll_us;
-    return poll_us < s->round_due_us ? poll_us : s->round_due_us;
+    /* A round may wait a little for the thread's other ticks, and then keeps their rhythm. */
+    uint64_t round_us = s->round_due_us + ROUND_US / 2;
+    return poll_us < round_us ? poll_us : round_us;
 }
 
 void repl_shell_stop(struct repl_shell *s)
