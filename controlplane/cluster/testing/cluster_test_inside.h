@@ -54,7 +54,7 @@ struct disk {
     bool works;
     struct nodes_conf *conf;
     uint8_t slots_before[BUS_SLOTS_SIZE]; /* the node's own in the file that conf has replaced */
-    uint64_t replaced_us;
+    uint64_t replaced_us, epoch_before;
 };
 
 struct box {

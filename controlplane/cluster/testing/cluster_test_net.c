@@ -29,7 +29,9 @@ static void send_check(const struct box *box, const struct bus_message *m)
     /* A primary may show the replica that it was until every lcore knows better. */
     if (m->header.replica_of)
         return;
-    CHECK(m->header.config_epoch <= self->config_epoch);
+    bool is_demoting = settling && self->primary[0];
+    CHECK(m->header.config_epoch <= self->config_epoch ||
+          (is_demoting && m->header.config_epoch <= box->disk.epoch_before));
     bool as_stored = self->slots && memcmp(m->header.slots, self->slots, BUS_SLOTS_SIZE) == 0;
     for (unsigned i = 0; i < BUS_SLOTS_SIZE && !self->primary[0] && !as_stored; i++) {
         unsigned may = self->slots ? self->slots[i] : 0;
@@ -290,6 +292,7 @@ static void durable(struct test_net *net, const struct item *item)
             memset(disk->slots_before, 0, sizeof(disk->slots_before));
             if (slots)
                 memcpy(disk->slots_before, slots, sizeof(disk->slots_before));
+            disk->epoch_before = disk->conf->nodes[disk->conf->myself].config_epoch;
             disk->replaced_us = net->now_us;
             nodes_conf_free(disk->conf);
         }
