@@ -91,7 +91,8 @@ uint64_t cluster_watch_due_us(const struct cluster *c, const struct cluster_node
     uint64_t gap_us = cluster_watch_gap_us(c), batch_us = 1;
     uint64_t slack_us = smaller(gap_us, CLUSTER_TICK_LONGEST_US);
     bool is_sibling = n->primary && n->primary == c->self->primary;
-    if (!node_is_watched(c, n)) {
+    /* Unless records refute a failure, only a PONG ends it. */
+    if (!node_is_watched(c, n) && !node_has(n, BUS_NODE_FAIL)) {
         uint64_t longest_us = cluster_timeout_us(c) / 2;
         if (is_sibling)
             longest_us = smaller(longest_us, SIBLING_GAP_LONGEST_US);

@@ -235,10 +235,10 @@ static void the_primary_comes_back(void **state)
     test_net_run(net, 2900);
     assert_true(trace_is(trace, "3",
                          "[   0] 3 reserves +1\n"
-                         "[  19] 3 > 1 2 4 5: fail 0, auth-req +1\n"
-                         "[ 219] 3 > 1 2: fail 0, auth-req +1\n"
-                         "[ 419] 3 > 1 2: fail 0, auth-req +1\n"
-                         "[ 548] 3 ends: the master is back\n"));
+                         "[  18] 3 > 1 2 4 5: fail 0, auth-req +1\n"
+                         "[ 218] 3 > 1 2: fail 0, auth-req +1\n"
+                         "[ 418] 3 > 1 2: fail 0, auth-req +1\n"
+                         "[ 506] 3 ends: the master is back\n"));
     test_net_run(net, 5000);
     uint64_t asked = counts(3, false);
     assert_int_equal(test_net_flags(net, 3, 0) & (BUS_NODE_PFAIL | BUS_NODE_FAIL), 0);

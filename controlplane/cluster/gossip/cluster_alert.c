@@ -21,12 +21,14 @@ static uint64_t missed_us(const struct cluster *c)
     return c->now_us > delay_us ? c->now_us - delay_us : 1;
 }
 
-/* Watched nodes, arbiters and nodes without records have timeouts that need no alert. */
+/* Watched nodes, arbiters and nodes without records have timeouts that need no alert. A recent
+ * message is no reason to skip the probe, because it may have been the node's last. */
 static void probe(struct cluster *c, struct cluster_node *n)
 {
     if (n == c->self || !node_has_records(n) || node_is_watched(c, n) || n->arbiter ||
-        c->self->arbiter || n->data_received_us > missed_us(c))
+        c->self->arbiter || c->now_us - n->watch.probed_us < patience_us(c) / 2)
         return;
+    n->watch.probed_us = c->now_us;
     if (n->ping_sent_us == 0)
         cluster_ping(c, n, 0);
     if (n->ping_sent_us > missed_us(c))
@@ -78,6 +80,15 @@ void cluster_alert_raise(struct cluster *c, struct cluster_node *n)
     voters_probe(c);
 }
 
+static bool misses_replica(const struct cluster *c)
+{
+    const struct cluster_node *n;
+    for (uint32_t i = 0; (n = cluster_replica_next(c, c->self, &i));)
+        if (n->ping_sent_us != 0 && n->watch.missed_life_us == node_life_us(n))
+            return true;
+    return false;
+}
+
 void cluster_alert_take(struct cluster *c, struct cluster_node *sender, const struct bus_message *m)
 {
     if (m->module.payload.len != BUS_NAME_SIZE) {
@@ -88,6 +99,9 @@ void cluster_alert_take(struct cluster *c, struct cluster_node *sender, const st
     if (!n)
         return;
     probe(c, n);
+    /* That replica may be elected on the other side of a new cut, which its silence cannot show. */
+    if (misses_replica(c))
+        voters_probe(c);
     /* A vote for the sender would use this node's link to it, which may be dead. */
     if (sender->primary == n && sender->ping_sent_us == 0 &&
         sender->pong_received_us < missed_us(c))

@@ -14,6 +14,7 @@
 #define TIMEOUT_MS 15000
 #define EARLIEST_MS (TIMEOUT_MS - TIMEOUT_MS / 8)
 #define LATEST_MS (TIMEOUT_MS + 150)
+#define HEARTBEAT_MS 500
 #define SEEDS 4
 
 static struct test_net *net;
@@ -38,11 +39,11 @@ static int end(void **state)
     return 0;
 }
 
-static void configure(uint64_t seed)
+static void configure(uint64_t seed, unsigned count)
 {
     end(NULL);
-    net = test_net_new(NODES, seed);
-    for (unsigned i = 0; i < NODES; i++) {
+    net = test_net_new(count, seed);
+    for (unsigned i = 0; i < count; i++) {
         struct cluster_config config = *test_net_config(net, i);
         config.node_timeout_ms = TIMEOUT_MS;
         test_net_configure(net, i, &config);
@@ -50,12 +51,17 @@ static void configure(uint64_t seed)
 }
 
 /* Ends at another phase of the heartbeats for each seed. */
+static void form(uint64_t seed, unsigned primaries)
+{
+    test_net_join(net);
+    test_net_spread(net, primaries);
+    test_net_run(net, 8000 + seed * 1733);
+}
+
 static void begin(uint64_t seed)
 {
-    configure(seed);
-    test_net_join(net);
-    test_net_spread(net, PRIMARIES);
-    test_net_run(net, 8000 + seed * 1733);
+    configure(seed, NODES);
+    form(seed, PRIMARIES);
 }
 
 static bool count_ping(void *ctx, unsigned from, unsigned to, const struct bus_message *m)
@@ -165,6 +171,139 @@ static void inject(unsigned from, unsigned to, struct cluster_frame *frame)
     cluster_frame_put(frame);
 }
 
+static bool observers_have_old_news(struct test_net *n)
+{
+    for (unsigned i = 1; i < node(0)->node_count; i++)
+        if (node_is_watched(node(0), entry(0, i)) &&
+            test_net_now_us(net) - entry(i, 0)->data_received_us < 200 * MS)
+            return false;
+    return true;
+}
+
+/* Of four primaries, the one that is no neighbour is needed for the majority. */
+static void a_voter_that_has_heard_the_last_message_heeds_the_alert(void **state)
+{
+    for (uint64_t seed = 1; seed <= SEEDS; seed++) {
+        configure(seed, 5);
+        form(seed, 4);
+        unsigned voter = 1;
+        while (entry(0, voter)->watch.is_neighbour)
+            voter++;
+        assert_in_range(test_net_until(net, 4 * TIMEOUT_MS, observers_have_old_news), 0,
+                        4 * TIMEOUT_MS);
+        /* The voter's next TICK sends a PING. */
+        cluster_node_wake(node(voter), NULL);
+        entry(voter, 0)->pong_received_us = entry(voter, 0)->watch.ping_received_us = 1;
+        test_net_run(net, 105);
+        test_net_partition(net, 1);
+        assert_in_range(test_net_until(net, 2 * TIMEOUT_MS, first_has_failed), EARLIEST_MS,
+                        LATEST_MS);
+    }
+}
+
+static bool spares_first_shard(void *ctx, unsigned from, unsigned to, const struct bus_message *m)
+{
+    return from % PRIMARIES != 0 || to % PRIMARIES != 0;
+}
+
+static bool first_is_replaced(struct test_net *n)
+{
+    return cluster_is_primary(node(PRIMARIES));
+}
+
+/* The first primary keeps its neighbours. The other side loses replicas, and probes immediately. */
+static void a_minority_stops_in_time_after_an_earlier_cut_from_its_replica(void **state)
+{
+    for (uint64_t seed = 1; seed <= 2; seed++) {
+        begin(seed);
+        test_net_watch(net, spares_first_shard, NULL);
+        test_net_run(net, seed % 2 ? 2 * TIMEOUT_MS : TIMEOUT_MS / 3);
+        side = 1;
+        for (unsigned i = 1; i < PRIMARIES; i++) {
+            if (entry(0, i)->watch.is_neighbour)
+                side |= 1u << i | 1u << (PRIMARIES + i);
+            else
+                test_net_crash(net, PRIMARIES + i);
+        }
+        test_net_partition(net, side);
+        assert_in_range(test_net_until(net, 2 * TIMEOUT_MS, first_is_replaced), 0, LATEST_MS);
+        test_net_run(net, HEARTBEAT_MS);
+        assert_false(cluster_state_ok(node(0)));
+    }
+}
+
+static bool first_has_recovered(struct test_net *n)
+{
+    for (unsigned i = 1; i < node(0)->node_count; i++)
+        if (node_has_records(entry(0, i)) && test_net_flags(net, i, 0) & BUS_NODE_FAIL)
+            return false;
+    return true;
+}
+
+/* No records refute the failure, so only a PONG after two node timeouts ends it. */
+static void failure_ends_on_time_if_most_voters_have_no_records(void **state)
+{
+    enum { COUNT = 11, WITH_RECORDS = 5 };
+    configure(1, COUNT);
+    for (unsigned i = WITH_RECORDS; i < COUNT; i++)
+        test_net_without_records(net, i);
+    form(1, COUNT);
+    test_net_pause(net, 0, 7 * TIMEOUT_MS / 4);
+    assert_in_range(test_net_until(net, 2 * TIMEOUT_MS, first_has_failed), 0, 2 * TIMEOUT_MS);
+    assert_in_range(test_net_until(net, 4 * TIMEOUT_MS, first_has_recovered), 0,
+                    2 * TIMEOUT_MS + 3 * HEARTBEAT_MS);
+}
+
+enum { ABSENT = 5, NEWCOMER = 6 };
+
+static bool newcomer_knows_absent(struct test_net *n)
+{
+    return entry(NEWCOMER, ABSENT) != NULL;
+}
+
+static void a_node_that_joins_during_a_failure_learns_of_the_recovery(void **state)
+{
+    configure(1, NEWCOMER + 1);
+    form(1, 3);
+    assert_string_equal(test_net_command(net, NEWCOMER, "reset hard"), "+OK\r\n");
+    /* The first absence brings the epoch in the record up to date. The second changes no record. */
+    test_net_partition(net, 1 << ABSENT);
+    test_net_run(net, 2 * TIMEOUT_MS);
+    test_net_partition(net, 0);
+    test_net_run(net, TIMEOUT_MS);
+    test_net_partition(net, 1 << ABSENT);
+    test_net_run(net, 2 * TIMEOUT_MS);
+    assert_string_equal(test_net_command(net, NEWCOMER, "meet 10.0.0.1 6379"), "+OK\r\n");
+    test_net_run(net, 20 * TIMEOUT_MS);
+    assert_false(newcomer_knows_absent(net));
+    test_net_partition(net, 0);
+    assert_in_range(test_net_until(net, 20 * TIMEOUT_MS, newcomer_knows_absent), 0, TIMEOUT_MS);
+}
+
+static bool all_are_linked(struct test_net *n)
+{
+    for (unsigned i = 0; i < NODES; i++)
+        for (unsigned j = 0; j < NODES; j++)
+            if (i != j && !node_has_answered(entry(i, j)))
+                return false;
+    return true;
+}
+
+/* Each node is told only the new address of its predecessor. */
+static void nodes_that_have_all_moved_find_each_other(void **state)
+{
+    char ip[BUS_IP_SIZE];
+    begin(1);
+    for (unsigned i = 0; i < NODES; i++) {
+        snprintf(ip, sizeof(ip), "10.0.1.%u", i + 1);
+        test_net_move(net, i, ip);
+    }
+    test_net_run(net, TIMEOUT_MS + 5000);
+    for (unsigned i = 1; i < NODES; i++)
+        assert_string_equal(test_net_command(net, i, "meet 10.0.1.%u 6379", i), "+OK\r\n");
+    assert_in_range(test_net_until(net, 10 * TIMEOUT_MS, all_are_linked), 0, 2 * TIMEOUT_MS);
+}
+
 static void false_alerts_and_digests_cause_little_traffic(void **state)
 {
     enum { SECONDS = 10, IDLE_PER_SECOND = 12, EXCHANGES_PER_SECOND = 10 };
@@ -209,7 +348,7 @@ static void news_passes_six_relays_within_a_timeout(void **state)
 
 static void new_nodes_know_each_other_within_a_second(void **state)
 {
-    configure(1);
+    configure(1, NODES);
     test_net_run(net, 100);
     uint64_t start_ms = test_net_now_ms(net);
     test_net_join(net);
@@ -253,6 +392,12 @@ int main(void)
         cmocka_unit_test_teardown(a_lost_machine_or_rack_is_replaced_after_one_timeout, end),
         cmocka_unit_test_teardown(a_minority_stops_before_it_can_be_replaced, end),
         cmocka_unit_test_teardown(a_pause_below_the_margin_causes_no_failover, end),
+        cmocka_unit_test_teardown(a_voter_that_has_heard_the_last_message_heeds_the_alert, end),
+        cmocka_unit_test_teardown(a_minority_stops_in_time_after_an_earlier_cut_from_its_replica,
+                                  end),
+        cmocka_unit_test_teardown(failure_ends_on_time_if_most_voters_have_no_records, end),
+        cmocka_unit_test_teardown(a_node_that_joins_during_a_failure_learns_of_the_recovery, end),
+        cmocka_unit_test_teardown(nodes_that_have_all_moved_find_each_other, end),
         cmocka_unit_test_teardown(false_alerts_and_digests_cause_little_traffic, end),
         cmocka_unit_test_teardown(news_passes_six_relays_within_a_timeout, end),
         cmocka_unit_test_teardown(new_nodes_know_each_other_within_a_second, end),

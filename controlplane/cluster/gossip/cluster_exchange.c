@@ -92,6 +92,17 @@ void exchange_on_ping(struct cluster *c, struct cluster_node *sender, const stru
     compare(c, sender);
 }
 
+void exchange_resume(struct cluster *c)
+{
+    for (uint32_t i = 0; i < c->node_count; i++) {
+        struct records_peer *p = &c->nodes[i]->records;
+        if (p->repeats == 0)
+            continue;
+        p->repeats = 0;
+        p->differs = c->records.differs = true;
+    }
+}
+
 void exchange_tick(struct cluster *c)
 {
     if (!c->records.differs || c->now_us < c->records.compare_us)

@@ -6,6 +6,7 @@
 #include <string.h>
 #include "cluster_election.h"
 #include "cluster_gossip.h"
+#include "cluster_records.h"
 
 /* In node timeouts. */
 #define REPORT_VALIDITY 2
@@ -199,6 +200,7 @@ void cluster_fail_learnt(struct cluster *c, struct cluster_node *n, const struct
 static void fail_end(struct cluster *c, struct cluster_node *n)
 {
     n->flags &= (uint16_t)~BUS_NODE_FAIL;
+    exchange_resume(c);
     c->health_want = true;
     c->view_want = CLUSTER_WANT_NOW;
     c->pong_want = CLUSTER_WANT_NOW;

@@ -80,6 +80,7 @@ static void gossip_address(struct cluster *c, struct cluster_node *n,
     if (n->link)
         cluster_link_close(c, n->link);
     address_take(n, entry);
+    c->records.query_us = c->now_us; /* other missing nodes may have moved with it */
     c->counts.address_alarms++;
     cluster_log(c, LOG_LEVEL_WARNING, "Address of node %s updated from gossip, now %s:%u", n->id,
                 n->ip, n->port);

@@ -42,17 +42,17 @@ static bool is_missing(const struct cluster_node *n)
            (node_has(n, BUS_NODE_PFAIL | BUS_NODE_FAIL) && n->ping_sent_us != 0);
 }
 
-/* The random start gives every missing node and every peer its turn. */
+/* The random start gives every missing node its turn. Each peer is equally likely to be asked. */
 static void missing_query(struct cluster *c)
 {
     char ids[QUERY_NODES_MAX][BUS_NAME_SIZE];
     const struct cluster_node *peer = NULL;
-    uint32_t first = (uint32_t)rng_below(&c->rng, c->node_count), count = 0;
+    uint32_t first = (uint32_t)rng_below(&c->rng, c->node_count), count = 0, peers = 0;
     for (uint32_t i = 0; i < c->node_count; i++) {
         const struct cluster_node *n = c->nodes[(first + i) % c->node_count];
         if (is_missing(n) && count < QUERY_NODES_MAX)
             memcpy(ids[count++], n->id, BUS_NAME_SIZE);
-        else if (!peer && is_peer(n) && !is_missing(n))
+        else if (is_peer(n) && !is_missing(n) && rng_below(&c->rng, ++peers) == 0)
             peer = n;
     }
     if (peer && count > 0)

@@ -35,6 +35,8 @@ void records_flush(struct cluster *c);
 void exchange_on_ping(struct cluster *c, struct cluster_node *sender, const struct bus_header *h);
 /* Starts one regardless of the digests and the rate limit. */
 void exchange_start(struct cluster *c, const struct cluster_node *n);
+/* Ends the long pauses after fruitless exchanges, because a node can be passed on again. */
+void exchange_resume(struct cluster *c);
 /* Returns false if this kind of answer was sent to the peer too recently. */
 bool exchange_may_answer(struct cluster *c, struct cluster_node *sender, enum records_answer kind);
 cluster_message_handler exchange_sums_take, exchange_versions_take;

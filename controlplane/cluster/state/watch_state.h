@@ -6,6 +6,7 @@
 
 struct watch_peer {
     uint64_t pinged_us, ping_received_us; /* the last PING in each direction */
+    uint64_t probed_us;                   /* the last probe after a missed heartbeat of any node */
     uint64_t missed_life_us;              /* node_life_us() of its last missed heartbeat */
     bool has_turn;                        /* this node sends the next regular PING */
     bool is_neighbour;                    /* on the ring of the primaries and voters */
