@@ -377,7 +377,7 @@ static void suspicions_in_records_are_failure_reports(void **state)
     test_net_crash(net, NODES - 1);
     test_net_run(net, LATEST_MS + 500);
     assert_true(test_net_flags(net, 0, NODES - 1) & BUS_NODE_FAIL);
-    snprintf(expected, sizeof(expected), ":%u\r\n", PRIMARIES - 1);
+    snprintf(expected, sizeof(expected), ":%d\r\n", PRIMARIES - 1);
     for (unsigned i = 0; i < node(0)->node_count; i++)
         if (node_has(node(0)->nodes[i], BUS_NODE_FAIL))
             assert_string_equal(
