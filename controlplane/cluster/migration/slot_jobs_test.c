@@ -52,6 +52,7 @@ static void seen(void *ctx, unsigned node, const struct cluster_action *a)
     if (node == valkey && a->kind == CLUSTER_ACTION_PONG) {
         a->pong->plain[BUS_AT_MFLAGS] &= mask;
         a->pong->full[BUS_AT_MFLAGS] &= mask;
+        a->pong->bare[BUS_AT_MFLAGS] &= mask;
     }
 }
 
