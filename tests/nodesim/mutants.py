@@ -40,7 +40,7 @@ MUTANTS = (
     ("hot", "repl_feed.c", "f->open.seq < stamp || ", ""),
     ("hot", "watch.c", "w->prev->rest_dirty = false;", "w->prev->rest_dirty = w->rest_dirty = true;"),
     ("hot", "blocking_ready.c", "block_note(arg, key, type, 0);", "if (((struct worker *)arg)->now_us % 8) block_note(arg, key, type, 0);"),
-    ("cuts", "cluster_records.c", "h->records_digest == ours || fruitless", "true"),
+    ("cuts", "cluster_exchange.c", "if (h->records_digest == 0)", "if (true)"),
     ("cuts", "cluster_reach.c", "usable ? n->inbound : NULL", "NULL"),
     ("cuts", "cluster_failure.c", "!cluster_may_be_quorum(c, may_suspect, n)", "false"),
     ("cuts", "cluster_vouch.c", "cluster_is_quorum(c, has_vouched, &epoch)", "false"),

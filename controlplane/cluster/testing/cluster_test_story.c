@@ -15,6 +15,9 @@ static bool all_known(struct test_net *net)
 
 void test_net_join(struct test_net *net)
 {
+    /* The outcome of epoch collisions would change with the timing of every message. */
+    for (unsigned i = 0; i < net->count; i++)
+        test_net_command(net, i, "set-config-epoch %u", i + 1);
     for (unsigned i = 1; i < net->count; i++)
         CHECK(strcmp(test_net_command(net, i, "meet 10.0.0.1 6379"), "+OK\r\n") == 0);
     CHECK(test_net_until(net, 60000, all_known) != UINT64_MAX);
@@ -30,7 +33,6 @@ void test_net_spread(struct test_net *net, unsigned primaries)
     for (unsigned i = 0; i < primaries; i++) {
         unsigned first = SLOTS * i / primaries, last = SLOTS * (i + 1) / primaries - 1;
         CHECK(strcmp(test_net_command(net, i, "addslotsrange %u %u", first, last), "+OK\r\n") == 0);
-        test_net_command(net, i, "bumpepoch");
     }
     CHECK(test_net_until(net, 60000, settled) != UINT64_MAX);
     for (unsigned i = primaries; i < net->count; i++)
