@@ -10,6 +10,7 @@
 #define WATCH_GAP_LONGEST_US (500 * MS)
 #define WATCH_GAP_SHORTEST_US (50 * MS)
 #define SIBLING_GAP_LONGEST_US (2500 * MS)
+#define NEWS_GAP_US (300 * MS) /* while slots migrate, every TICK has news */
 #define BATCH_PART 16 /* of the node timeout */
 
 static uint64_t smaller(uint64_t a, uint64_t b)
@@ -62,11 +63,15 @@ static void neighbour_mark(struct cluster *c, uint32_t step)
 void cluster_watch_tick(struct cluster *c)
 {
     struct watch *w = &c->watch;
+    w->has_later_news |= w->has_news;
+    if (w->has_later_news && c->now_us - w->news_us >= NEWS_GAP_US) {
+        w->has_later_news = false;
+        w->is_confirming = true;
+        w->news_us = c->now_us;
+    }
     if (!w->has_news)
         return;
     w->has_news = w->has_foreigners = false;
-    w->is_confirming = true;
-    w->news_us = c->now_us;
     for (uint32_t i = 0; i < c->node_count; i++) {
         struct cluster_node *n = c->nodes[i];
         n->watch.is_neighbour = false;
