@@ -180,11 +180,17 @@ uint32_t cluster_accuser_count(const struct cluster *c, const struct cluster_nod
 /* Raises the version of this node's record. Call it before a header can show the change. urgent:
  * the record is sent to all nodes at the end of the step, and not at a later TICK. */
 void cluster_record_changed(struct cluster *c, bool urgent);
-/* Hashes of a node's ID, and of that with its record's version. Both are on the wire. */
-uint32_t node_bucket(const struct cluster_node *n, uint32_t count);
-uint64_t node_record_hash(const struct cluster_node *n);
+
+/* ---- cluster_digest.c: what two nodes compare ---- */
 /* Returns the digest of the known nodes and the versions of their records. It is never 0. */
-uint64_t cluster_records_digest(struct cluster *c);
+uint64_t cluster_records_digest(const struct cluster *c);
+/* Returns the bucket for the first eight bytes of an ID. count is a power of two. */
+uint32_t cluster_digest_bucket(uint64_t id_key, uint32_t count);
+/* Returns what the node contributes to the sums. */
+uint64_t cluster_digest_term(const struct cluster_node *n);
+/* Call these after a node has been added or has a new version, and before it loses its ID. */
+void cluster_digest_update(struct cluster *c, struct cluster_node *n);
+void cluster_digest_remove(struct cluster *c, struct cluster_node *n);
 
 /* ---- cluster_build.c: frames out; each returns one reference ---- */
 /* AUTH_REQUEST, MFSTART. */

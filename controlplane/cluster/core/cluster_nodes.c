@@ -58,16 +58,16 @@ static void table_insert(struct cluster *c, struct cluster_node *n)
     c->node_keys[at] = id_key(n->id);
     c->node_due_us[at] = 0;
     c->node_count++;
-    c->records.digest = 0;
+    cluster_digest_update(c, n);
 }
 
-static void table_take_out(struct cluster *c, const struct cluster_node *n)
+static void table_take_out(struct cluster *c, struct cluster_node *n)
 {
     bool found;
     uint32_t at = table_place(c, n->id, &found);
     CHECK(found && c->nodes[at] == n);
     uint32_t after = --c->node_count - at;
-    c->records.digest = 0;
+    cluster_digest_remove(c, n);
     memmove(c->nodes + at, c->nodes + at + 1, after * sizeof(*c->nodes));
     memmove(c->node_keys + at, c->node_keys + at + 1, after * sizeof(*c->node_keys));
     memmove(c->node_due_us + at, c->node_due_us + at + 1, after * sizeof(*c->node_due_us));

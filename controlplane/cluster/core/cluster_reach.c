@@ -66,35 +66,3 @@ void cluster_record_changed(struct cluster *c, bool urgent)
     r->urgent |= urgent;
     c->pong_want = CLUSTER_WANT_NOW;
 }
-
-/* The finaliser of SplitMix64. It is on the wire, so it cannot use the process's seeded hash. */
-static uint64_t mix(uint64_t x)
-{
-    x = (x ^ x >> 30) * UINT64_C(0xbf58476d1ce4e5b9);
-    x = (x ^ x >> 27) * UINT64_C(0x94d049bb133111eb);
-    return x ^ x >> 31;
-}
-
-uint32_t node_bucket(const struct cluster_node *n, uint32_t count)
-{
-    return (uint32_t)(mix(node_digest(n)) % count);
-}
-
-uint64_t node_record_hash(const struct cluster_node *n)
-{
-    return mix(mix(node_digest(n)) + n->records.view.version);
-}
-
-uint64_t cluster_records_digest(struct cluster *c)
-{
-    if (c->records.digest != 0)
-        return c->records.digest;
-    uint64_t sum = 0;
-    for (uint32_t i = 0; i < c->node_count; i++) {
-        const struct cluster_node *n = c->nodes[i];
-        if (!node_has(n, BUS_NODE_HANDSHAKE))
-            sum += node_record_hash(n) << 1;
-    }
-    c->records.digest = sum | 1;
-    return c->records.digest;
-}

@@ -14,43 +14,42 @@
 #define ANSWER_BYTES (256u << 10)
 #define BUCKET_NODES 4
 #define BUCKETS_LEAST 8
-#define BUCKETS_MOST 512
 #define SUM_SIZE 4
 #define VERSION_ENTRY_SIZE (BUS_NAME_SIZE + 8)
 
 /* A selection of buckets, as it precedes the entries of RECORDS_VERSIONS. */
 struct buckets {
     uint32_t count;
-    uint8_t selected[BUCKETS_MOST / 8];
+    uint8_t selected[RECORD_BUCKETS / 8];
 };
 
 static bool bucket_count_is_valid(size_t count)
 {
-    return count >= BUCKETS_LEAST && count <= BUCKETS_MOST && count % 8 == 0;
+    return count >= BUCKETS_LEAST && count <= RECORD_BUCKETS && (count & (count - 1)) == 0;
 }
 
-static bool is_selected(const struct buckets *b, const struct cluster_node *n)
+/* Returns node i if it is in a selected bucket, or else NULL. The others are not even loaded. */
+static const struct cluster_node *selected_node(const struct cluster *c, const struct buckets *b,
+                                                uint32_t i)
 {
-    return !node_has(n, BUS_NODE_HANDSHAKE) && bus_slot_get(b->selected, node_bucket(n, b->count));
+    bool is_selected = bus_slot_get(b->selected, cluster_digest_bucket(c->node_keys[i], b->count));
+    return is_selected && !node_has(c->nodes[i], BUS_NODE_HANDSHAKE) ? c->nodes[i] : NULL;
 }
 
 static void sums_compute(const struct cluster *c, uint32_t count, uint32_t *sums)
 {
     memset(sums, 0, count * sizeof(*sums));
-    for (uint32_t i = 0; i < c->node_count; i++) {
-        const struct cluster_node *n = c->nodes[i];
-        if (!node_has(n, BUS_NODE_HANDSHAKE))
-            sums[node_bucket(n, count)] += (uint32_t)node_record_hash(n);
-    }
+    for (uint32_t i = 0; i < RECORD_BUCKETS; i++)
+        sums[i & (count - 1)] += c->records.bucket_sums[i];
 }
 
 /* ---- starting ---- */
 
 void exchange_start(struct cluster *c, const struct cluster_node *n)
 {
-    uint32_t sums[BUCKETS_MOST], count = BUCKETS_LEAST;
-    uint8_t payload[BUCKETS_MOST * SUM_SIZE];
-    while (count < BUCKETS_MOST && count * BUCKET_NODES < c->node_count)
+    uint32_t sums[RECORD_BUCKETS], count = BUCKETS_LEAST;
+    uint8_t payload[RECORD_BUCKETS * SUM_SIZE];
+    while (count < RECORD_BUCKETS && count * BUCKET_NODES < c->node_count)
         count *= 2;
     sums_compute(c, count, sums);
     for (uint32_t i = 0; i < count; i++)
@@ -111,6 +110,8 @@ void exchange_tick(struct cluster *c)
     uint32_t first = (uint32_t)rng_below(&c->rng, c->node_count);
     for (uint32_t i = 0; i < c->node_count && !c->records.differs; i++) {
         struct cluster_node *n = c->nodes[(first + i) % c->node_count];
+        /* After news, the pair compares its digests again anyway. */
+        n->records.differs &= n->watch.ping_received_us > c->watch.news_us;
         if (n->records.differs)
             compare(c, n);
     }
@@ -144,8 +145,8 @@ static void versions_send(struct cluster *c, const struct cluster_node *to,
     cluster_payload_append(&out, number, sizeof(uint16_t));
     cluster_payload_append(&out, b->selected, b->count / 8);
     for (uint32_t i = 0; i < c->node_count; i++) {
-        const struct cluster_node *n = c->nodes[i];
-        if (!is_selected(b, n))
+        const struct cluster_node *n = selected_node(c, b, i);
+        if (!n)
             continue;
         bus_store64(number, n->records.view.version);
         cluster_payload_append(&out, n->id, BUS_NAME_SIZE);
@@ -157,7 +158,7 @@ static void versions_send(struct cluster *c, const struct cluster_node *to,
 void exchange_sums_take(struct cluster *c, struct cluster_node *sender, const struct bus_message *m)
 {
     struct slice theirs = m->module.payload;
-    uint32_t sums[BUCKETS_MOST];
+    uint32_t sums[RECORD_BUCKETS];
     bool differs = false;
     if (theirs.len % SUM_SIZE != 0 || !bucket_count_is_valid(theirs.len / SUM_SIZE)) {
         c->counts.gossip_refused++;
@@ -230,8 +231,8 @@ void exchange_versions_take(struct cluster *c, struct cluster_node *sender,
         return;
     bool differs = versions_compare(c, entries, &records);
     for (uint32_t i = 0; i < c->node_count; i++) {
-        const struct cluster_node *n = c->nodes[i];
-        if (!is_selected(&b, n) || !cluster_gossip_fits(c, n))
+        const struct cluster_node *n = selected_node(c, &b, i);
+        if (!n || !cluster_gossip_fits(c, n))
             continue;
         cluster_gossip_append(c, n, &addresses);
         if (n->records.bytes && records.len < ANSWER_BYTES)

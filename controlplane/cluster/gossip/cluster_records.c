@@ -28,7 +28,7 @@ static bool store(struct cluster *c, struct cluster_node *n, struct slice encode
     free(n->records.bytes);
     n->records.bytes = bytes;
     n->records.view = view;
-    c->records.digest = 0;
+    cluster_digest_update(c, n);
     c->records.review = true;
     c->watch.has_news = true;
     return true;
@@ -215,7 +215,7 @@ static bool version_suffices(struct cluster *c, struct cluster_node *n, uint64_t
         return false;
     if (version > n->records.view.version) {
         n->records.view.version = version;
-        c->records.digest = 0;
+        cluster_digest_update(c, n);
     }
     return true;
 }

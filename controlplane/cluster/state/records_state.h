@@ -2,6 +2,8 @@
 #pragma once
 #include "node_record.h"
 
+#define RECORD_BUCKETS 512 /* of the nodes, for an exchange; a power of two */
+
 enum records_answer { ANSWER_SUMS, ANSWER_VERSIONS, ANSWER_VERSIONS_BACK, ANSWER_QUERY, ANSWERS };
 
 /* Of each node, this one included. */
@@ -15,6 +17,7 @@ struct records_peer {
     bool is_accused;          /* a record has listed it since the last review */
     uint64_t fail_ignored_us; /* when a FAIL message about it was last refuted; 0: none counts */
     uint64_t retry_until_us;  /* a relayed record is applied again until then */
+    uint64_t term;            /* its part of this node's digest */
     uint64_t digest;          /* in its last PING */
     /* The difference of the digests at the last exchange that this node has started, and when. */
     uint64_t compared, compared_us;
@@ -30,7 +33,8 @@ struct records {
     bool urgent;      /* the new record goes to every node immediately */
     bool complete;    /* every node has answered or been suspected since the start */
     bool review;      /* the FAIL flags must be checked against the records */
-    uint64_t digest;  /* 0: it must be computed again */
+    uint64_t sum;     /* of the terms of all nodes */
+    uint32_t bucket_sums[RECORD_BUCKETS];
     uint64_t reviewed_view, review_us; /* of the last review; the earliest time of the next */
     /* This voter has a new suspect, and sends its record to all nodes, not before that time. */
     bool reports_due;

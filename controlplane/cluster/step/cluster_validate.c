@@ -6,6 +6,7 @@
 static void node_validate(const struct cluster *c, const struct cluster_node *n)
 {
     CHECK(c->handles[n->handle] == n);
+    CHECK(n->records.term == cluster_digest_term(n));
     CHECK(node_has(n, BUS_NODE_MYSELF) == (n == c->self));
     CHECK(!node_has(n, BUS_NODE_PFAIL) || !node_has(n, BUS_NODE_FAIL));
     CHECK(node_has(n, BUS_NODE_PFAIL) == (n->suspected && !node_has(n, BUS_NODE_FAIL)));

@@ -175,7 +175,7 @@ static void records_write(struct world *w, struct bus_writer *writer)
         node_record_encode(&text, &record, slots);
     } else if (type == RECORDS_SUMS) {
         slots_fill(&w->in, slots);
-        text_append(&text, (const char *)slots, (1 + bits % 64) * 32);
+        text_append(&text, (const char *)slots, 32u << bits % 7);
     } else if (type == NODE_ADDRESSES) {
         uint8_t bytes[BUS_GOSSIP_SIZE] = {0};
         struct bus_gossip entry = {.name = (const uint8_t *)id, .flags = (uint16_t)bits};
