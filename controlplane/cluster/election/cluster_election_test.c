@@ -79,18 +79,18 @@ static void two_die_at_once(void **state)
     test_net_crash(net, 1);
     test_net_run(net, 3000);
     assert_true(trace_is(trace, "ab",
-                         "[   0] b reserves +8\n"
-                         "[   1] a reserves +1\n"
-                         "[   9] b > 2 3 4 7 8 9 a: fail B, auth-req +3\n"
-                         "[  11] a > 2 3 4 7 8 9 b: fail A, auth-req +7\n"
-                         "[  11] b wins\n"
-                         "[  11] b follows nobody\n"
-                         "[  11] b persists vote +3\n"
-                         "[  14] b shows master +3\n"
-                         "[  14] a wins\n"
-                         "[  14] a follows nobody\n"
-                         "[  14] a persists vote +7\n"
-                         "[  16] a shows master +7\n"));
+                         "[   0] a reserves +10\n"
+                         "[   0] b reserves +6\n"
+                         "[   2] a > 2 3 4 7 8 9 b: fail A, auth-req +5\n"
+                         "[   2] b > 2 3 4 7 8 9 a: fail B, auth-req +1\n"
+                         "[   7] a wins\n"
+                         "[   7] a follows nobody\n"
+                         "[   7] a persists vote +5\n"
+                         "[   7] b wins\n"
+                         "[   7] b follows nobody\n"
+                         "[   7] b persists vote +1\n"
+                         "[   9] a shows master +5\n"
+                         "[   9] b shows master +1\n"));
     assert_true(test_net_all_ok(net));
 }
 

@@ -195,11 +195,11 @@ static void the_primary_in_the_minority_follows(void **state)
     assert_false(cluster_state_ok(test_net_node(net, 0)));
     assert_true(trace_is(trace, "03",
                          "[   0] 3 reserves +1\n"
-                         "[  18] 3 > 1 2 4 5: fail 0, auth-req +1\n"
-                         "[  21] 3 wins\n"
-                         "[  21] 3 follows nobody\n"
-                         "[  21] 3 persists vote +1\n"
-                         "[  23] 3 shows master +1\n"));
+                         "[   2] 3 > 1 2 4 5: fail 0, auth-req +1\n"
+                         "[   5] 3 wins\n"
+                         "[   5] 3 follows nobody\n"
+                         "[   5] 3 persists vote +1\n"
+                         "[   7] 3 shows master +1\n"));
     test_net_partition(net, 0);
     test_net_run(net, 3000);
     assert_string_equal(cluster_primary_id(test_net_node(net, 0)),
@@ -235,10 +235,10 @@ static void the_primary_comes_back(void **state)
     test_net_run(net, 2900);
     assert_true(trace_is(trace, "3",
                          "[   0] 3 reserves +1\n"
-                         "[  18] 3 > 1 2 4 5: fail 0, auth-req +1\n"
-                         "[ 218] 3 > 1 2: fail 0, auth-req +1\n"
-                         "[ 418] 3 > 1 2: fail 0, auth-req +1\n"
-                         "[ 506] 3 ends: the master is back\n"));
+                         "[   2] 3 > 1 2 4 5: fail 0, auth-req +1\n"
+                         "[ 202] 3 > 1 2: fail 0, auth-req +1\n"
+                         "[ 402] 3 > 1 2: fail 0, auth-req +1\n"
+                         "[ 539] 3 ends: the master is back\n"));
     test_net_run(net, 5000);
     uint64_t asked = counts(3, false);
     assert_int_equal(test_net_flags(net, 3, 0) & (BUS_NODE_PFAIL | BUS_NODE_FAIL), 0);

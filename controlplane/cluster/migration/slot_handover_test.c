@@ -10,6 +10,8 @@
 #define ALL UINT32_MAX
 
 static uint32_t cuts[TEST_NET_NODES_MAX]; /* for each node, a bit for each peer that it has lost */
+static bool
+    cuts_claimant; /* no heartbeat may show node 0's new epoch before the test cuts it off */
 static uint64_t last_import;
 static unsigned awaited_node, awaited_slot;
 
@@ -25,7 +27,10 @@ static uint64_t epoch_of(unsigned i)
 
 static bool is_not_cut(void *ctx, unsigned from, unsigned to, const struct bus_message *m)
 {
-    (void)ctx, (void)m;
+    (void)ctx;
+    if (cuts_claimant && from == 0 &&
+        m->header.current_epoch > test_net_node(net, to)->current_epoch)
+        return false;
     return !(cuts[from] >> to & 1) && !(cuts[to] >> from & 1);
 }
 
@@ -103,8 +108,11 @@ static void slot_move(unsigned slot, unsigned source, unsigned target)
 /* Node 0 is cut off before any node has heard of its claim. */
 static void claim_and_cut_off(unsigned slot, unsigned source)
 {
-    message(0, import_prepare(slot, source, 0), "FAILOVER-GRANTED");
+    uint64_t id = import_prepare(slot, source, 0);
+    cuts_claimant = true;
+    message(0, id, "FAILOVER-GRANTED");
     slot_await(0, slot);
+    cuts_claimant = false;
     cuts[0] = ALL;
 }
 
