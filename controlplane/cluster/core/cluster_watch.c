@@ -11,7 +11,7 @@
 #define WATCH_GAP_SHORTEST_US (50 * MS)
 #define SIBLING_GAP_LONGEST_US (2500 * MS)
 #define NEWS_GAP_US (300 * MS) /* while slots migrate, every TICK has news */
-#define BATCH_PART 16 /* of the node timeout */
+#define BATCH_PART 16          /* of the node timeout */
 
 static uint64_t smaller(uint64_t a, uint64_t b)
 {

@@ -110,9 +110,12 @@ void exchange_tick(struct cluster *c)
     uint32_t first = (uint32_t)rng_below(&c->rng, c->node_count);
     for (uint32_t i = 0; i < c->node_count && !c->records.differs; i++) {
         struct cluster_node *n = c->nodes[(first + i) % c->node_count];
-        /* After news, the pair compares its digests again anyway. */
-        n->records.differs &= n->watch.ping_received_us > c->watch.news_us;
-        if (n->records.differs)
+        struct records_peer *p = &n->records;
+        /* After news, the peer gets a PING anyway, and answers a new difference itself. */
+        bool is_outdated = n->watch.ping_received_us <= c->watch.news_us &&
+                           p->digest - cluster_records_digest(c) != p->compared;
+        p->differs &= !is_outdated;
+        if (p->differs)
             compare(c, n);
     }
 }

@@ -14,7 +14,7 @@ struct watch_peer {
 
 struct watch {
     bool has_news;          /* the view, a record or the voters have changed since the last TICK */
-    bool has_later_news; /* the same, since news_us */
+    bool has_later_news;    /* the same, since news_us */
     bool has_foreigners;    /* some known node has no records */
     bool is_confirming;     /* some node may have had no exchange since news_us */
     uint64_t news_us;       /* when the last round of confirmations began */
