@@ -300,6 +300,9 @@ void records_tick(struct cluster *c)
 void records_on_header(struct cluster *c, struct cluster_node *sender, const struct bus_header *h)
 {
     struct records_peer *p = &sender->records;
+    /* An upgraded node sends no gossip section that could withdraw its earlier reports. */
+    for (uint32_t i = 0; p->unable && h->record_version != 0 && i < c->node_count; i++)
+        cluster_report_remove(c->nodes[i], sender);
     c->watch.has_news |= (p->header_version != 0) != (h->record_version != 0);
     c->records.review |= p->header_version != h->record_version; /* its verdicts may be outdated */
     p->header_version = h->record_version;
