@@ -73,7 +73,7 @@ static void two_die_at_once(void **state)
     (void)state;
     begin(5, 10);
     name_shards(5);
-    test_net_run(net, 50); /* to a moment after which both replicas see it in one round */
+    test_net_run(net, 120); /* to a moment after which both replicas see it in one round */
     trace_begin(trace);
     test_net_crash(net, 0);
     test_net_crash(net, 1);

@@ -238,7 +238,7 @@ static void the_primary_comes_back(void **state)
                          "[   2] 3 > 1 2 4 5: fail 0, auth-req +1\n"
                          "[ 202] 3 > 1 2: fail 0, auth-req +1\n"
                          "[ 402] 3 > 1 2: fail 0, auth-req +1\n"
-                         "[ 539] 3 ends: the master is back\n"));
+                         "[ 589] 3 ends: the master is back\n"));
     test_net_run(net, 5000);
     uint64_t asked = counts(3, false);
     assert_int_equal(test_net_flags(net, 3, 0) & (BUS_NODE_PFAIL | BUS_NODE_FAIL), 0);

@@ -1,6 +1,6 @@
 /* The PINGs that events add to the schedule of cluster_watch.c.
  *
- * A node that misses a heartbeat of a node that it watches alerts the primaries and voters, which
+ * A node that misses a heartbeat of a node that it watches alerts at least the voters, which
  * probe that node themselves. It may also be in a minority, so it probes all voters, as does a
  * primary or voter that misses any voter. The timeout of these probes counts from the missed
  * heartbeat. An alert therefore never makes a node suspect a peer that answers it. */
@@ -50,7 +50,9 @@ static void alert_send(struct cluster *c, const struct cluster_node *missed)
     for (uint32_t i = 0; i < c->node_count; i++) {
         const struct cluster_node *n = c->nodes[i];
         const struct cluster_link *link = cluster_link_to(n);
-        if (link && n != missed && node_has_records(n) && node_matters(c, n) && !n->arbiter)
+        /* A replica may be promoted, and so become a voter, before the timeout ends. */
+        bool is_concerned = node_matters(c, n) || node_matters(c, missed);
+        if (link && n != missed && node_has_records(n) && is_concerned && !n->arbiter)
             cluster_send(c, link->id, frame);
     }
     cluster_frame_put(frame);

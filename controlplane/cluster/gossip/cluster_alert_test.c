@@ -6,7 +6,8 @@
 #include <cmocka.h>
 #include <stdio.h>
 #include <string.h>
-#include "cluster_core.h"
+#include "cluster_gossip.h"
+#include "cluster_records.h"
 #include "cluster_test_net.h"
 
 #define NODES 24
@@ -116,9 +117,7 @@ static void a_lost_machine_or_rack_is_replaced_after_one_timeout(void **state)
     for (uint64_t seed = 1; seed <= SEEDS; seed++) {
         begin(seed);
         side = ring_arc(seed % 2 ? 0 : 3);
-        for (unsigned i = 0; i < PRIMARIES; i++)
-            if (side >> i & 1)
-                test_net_crash(net, i);
+        test_net_partition(net, side); /* a crash would close the links, and so need no alert */
         assert_in_range(test_net_until(net, 2 * TIMEOUT_MS, side_is_replaced), EARLIEST_MS,
                         LATEST_MS);
     }
@@ -230,6 +229,39 @@ static void a_minority_stops_in_time_after_an_earlier_cut_from_its_replica(void 
         test_net_run(net, HEARTBEAT_MS);
         assert_false(cluster_state_ok(node(0)));
     }
+}
+
+static bool first_of_three_is_replaced(struct test_net *n)
+{
+    return cluster_is_primary(node(3));
+}
+
+/* Of three voters, the promoted replica is needed for the majority. */
+static void a_replica_that_is_promoted_during_a_failure_does_not_delay_it(void **state)
+{
+    enum { PROMOTION_MS = TIMEOUT_MS / 2 };
+    for (uint64_t seed = 1; seed <= SEEDS; seed++) {
+        configure(seed, 6);
+        form(seed, 3);
+        test_net_partition(net, 1);
+        test_net_run(net, PROMOTION_MS);
+        assert_string_equal(test_net_command(net, 4, "failover"), "+OK\r\n");
+        uint64_t rest_ms = test_net_until(net, 2 * TIMEOUT_MS, first_of_three_is_replaced);
+        assert_true(cluster_is_primary(node(4)));
+        assert_in_range(rest_ms, EARLIEST_MS - PROMOTION_MS, LATEST_MS - PROMOTION_MS);
+    }
+}
+
+/* After its upgrade, the voter sends no gossip section that could withdraw the report. */
+static void an_upgraded_voter_leaves_no_report_behind(void **state)
+{
+    configure(1, 6);
+    form(1, 3);
+    records_on_header(node(0), entry(0, 1), &(struct bus_header){.record_version = 0});
+    assert_true(cluster_report_add(node(0), entry(0, 5), entry(0, 1)));
+    test_net_run(net, TIMEOUT_MS / 2);
+    assert_true(node_has_records(entry(0, 1)));
+    assert_int_equal(entry(0, 5)->report_count, 0);
 }
 
 static bool first_has_recovered(struct test_net *n)
@@ -404,6 +436,9 @@ int main(void)
         cmocka_unit_test_teardown(a_voter_that_has_heard_the_last_message_heeds_the_alert, end),
         cmocka_unit_test_teardown(a_minority_stops_in_time_after_an_earlier_cut_from_its_replica,
                                   end),
+        cmocka_unit_test_teardown(a_replica_that_is_promoted_during_a_failure_does_not_delay_it,
+                                  end),
+        cmocka_unit_test_teardown(an_upgraded_voter_leaves_no_report_behind, end),
         cmocka_unit_test_teardown(failure_ends_on_time_if_most_voters_have_no_records, end),
         cmocka_unit_test_teardown(a_node_that_joins_during_a_failure_learns_of_the_recovery, end),
         cmocka_unit_test_teardown(nodes_that_have_all_moved_find_each_other, end),
