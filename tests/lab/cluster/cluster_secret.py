@@ -180,6 +180,16 @@ def bus_answers(node, name):
     return False
 
 
+def has_short_heartbeats(node):
+    """Returns true if the messages of one second average at most 64 bytes. Only a short heartbeat is that small."""
+    before = node.info()
+    time.sleep(1)
+    after = node.info()
+    size, count = (int(after[name]) - int(before[name])
+                   for name in ("cluster_stats_bytes_received", "cluster_stats_messages_received"))
+    return 0 < size <= 64 * count
+
+
 def certificates():
     primary, replica, outsider = [Ours(i) for i in (1, 2, 3)]
     members = [primary, replica]
@@ -215,6 +225,7 @@ def certificates():
         within(30, "the port", lambda: info(replica)["master_port"] == ("6380" if use_tls == "yes" else "6379"))
         expect_replication(primary, replica)
     within(30, "the bus works", lambda: b" connected 0-16383" in replica.call("CLUSTER", "NODES"))
+    within(30, "the heartbeats are short", lambda: has_short_heartbeats(primary))
     ok(outsider, "CLUSTER", "RESET")
 
 
