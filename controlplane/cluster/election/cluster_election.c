@@ -378,6 +378,21 @@ static bool voted_or_doubts(const struct cluster *c, const struct cluster_node *
     return vote_of(c, n) & VOTE_GIVEN || c->now_us - n->election.doubted_us < 2 * REPEAT_US;
 }
 
+static bool has_voted_or_may(const struct cluster *c, const struct cluster_node *n, const void *ctx)
+{
+    return vote_of(c, n) & VOTE_GIVEN || may_vote(c, n, NULL);
+}
+
+/* A candidate may notice a cut link only after it has asked. The votes that it holds would bar a
+ * sibling that reaches a majority. It keeps them if a voter would not vote for it again. */
+static bool blocks_siblings(const struct cluster *c)
+{
+    if (c->election.forced || cluster_is_quorum(c, has_voted_or_may, NULL))
+        return false;
+    struct cluster_tally renewable = cluster_voters_tally(c, vote_is, &(unsigned){VOTE_RENEWABLE});
+    return renewable.passed == election_votes_received(c).passed;
+}
+
 static void asking_advance(struct cluster *c)
 {
     struct election *e = &c->election;
@@ -407,10 +422,16 @@ static void asking_advance(struct cluster *c)
     }
     if (c->now_us < e->repeat_us)
         return;
-    if (another_is_better(c))
+    if (another_is_better(c)) {
         election_again(c, 0);
-    else
+    } else if (blocks_siblings(c)) {
+        cluster_log(c, LOG_LEVEL_NOTICE,
+                    "Withdrawing from the failover election: too few voters are reachable");
+        election_withdraw(c, e->epoch);
+        election_again(c, 0);
+    } else {
         ask_round(c, false);
+    }
 }
 
 /* Others must see us as a replica of this primary before they can vote for us. */
