@@ -239,7 +239,9 @@ static void cluster_create(void)
         text_printf(&addresses, " %s", n->host->ip);
     }
     client_close(&c);
-    if (tool_run("create%s --replicas %u --yes --force", addresses.data, plan.replicas) != 0)
+    /* The nodes draw their eviction policies independently. */
+    if (tool_run("create%s --replicas %u --yes --force%s", addresses.data, plan.replicas,
+                 has(maxmemory) ? " --allow-eviction" : "") != 0)
         fail("no cluster", "slotwire cluster create has failed");
     free(addresses.data);
 }
