@@ -117,7 +117,9 @@ void cluster_ping_on(struct cluster *c, struct cluster_link *link, uint32_t rand
 {
     struct cluster_node *n = link->node;
     unsigned type = BUS_PING;
-    if (node_has(n, BUS_NODE_MEET) && link == n->link && !link->met) {
+    bool may_not_know_us = node_has(n, BUS_NODE_MEET) ||
+                           (c->now_us >= n->meet_from_us && c->now_us < n->meet_until_us);
+    if (may_not_know_us && link == n->link && !link->met) {
         type = BUS_MEET;
         link->met = true;
     }

@@ -220,6 +220,7 @@ static void handshake_done(struct cluster *c, struct cluster_node *n, const stru
     n->flags &= (uint16_t)~BUS_NODE_HANDSHAKE;
     n->flags |= m->header.replica_of ? BUS_NODE_SLAVE : BUS_NODE_MASTER;
     c->handshake_count--;
+    c->joining_until_us = c->now_us + cluster_handshake_us(c);
     cluster_digest_update(c, n);
     n->records.is_newcomer = c->records.has_newcomers = true;
     cluster_log(c, LOG_LEVEL_DEBUG, "Handshake with node %s completed.", n->id);

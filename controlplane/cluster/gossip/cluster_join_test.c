@@ -55,6 +55,32 @@ static void meet_is_repeated(void **state)
     test_net_free(net);
 }
 
+static bool withhold_newcomer(void *ctx, unsigned from, unsigned to, const struct bus_message *m)
+{
+    const unsigned introducer = 0, newcomer = 3;
+    return from != introducer || to == newcomer;
+}
+
+/* The newcomer knows all nodes, but they would never learn of it. */
+static void introducer_crashes_before_it_announces_the_newcomer(void **state)
+{
+    struct test_net *net = test_net_new(4, 4);
+    test_net_run(net, 100);
+    test_net_command(net, 1, "meet 10.0.0.1 6379");
+    test_net_command(net, 2, "meet 10.0.0.1 6379");
+    test_net_run(net, 3000);
+    test_net_watch(net, withhold_newcomer, NULL);
+    test_net_command(net, 3, "meet 10.0.0.1 6379");
+    test_net_run(net, 500);
+    assert_int_not_equal(test_net_flags(net, 3, 1), 0);
+    assert_int_equal(test_net_flags(net, 1, 3), 0);
+    test_net_crash(net, 0);
+    test_net_run(net, test_net_config(net, 3)->node_timeout_ms + 1000);
+    assert_int_equal(test_net_flags(net, 1, 3), BUS_NODE_MASTER);
+    assert_int_equal(test_net_flags(net, 2, 3), BUS_NODE_MASTER);
+    test_net_free(net);
+}
+
 struct meets {
     cluster_link_id links[64]; /* of node 0, each with a MEET */
     unsigned count, twice;
@@ -562,6 +588,7 @@ int main(void)
         cmocka_unit_test(ten_nodes_join),
         cmocka_unit_test(join_under_loss),
         cmocka_unit_test(meet_is_repeated),
+        cmocka_unit_test(introducer_crashes_before_it_announces_the_newcomer),
         cmocka_unit_test(one_meet_on_each_link),
         cmocka_unit_test(meeting_oneself_or_nobody_ends),
         cmocka_unit_test(forgotten_node_stays_away_for_a_minute),

@@ -65,8 +65,10 @@ struct cluster_node {
     uint64_t died_us;     /* a link ended with its process, nothing was heard since; 0: none did */
     uint64_t evidence_us; /* when its latest PING, PONG or death occurred; a stall keeps it */
     uint64_t open_at_us;  /* not before */
-    uint64_t gossip_mark; /* the last gossip section that has it */
-    uint64_t claim_hash;  /* of a claim that was exactly what the table says; 0: none */
+    /* Between these times, its link gets a MEET, unless it has shown that it knows this node. */
+    uint64_t meet_from_us, meet_until_us;
+    uint64_t gossip_mark;           /* the last gossip section that has it */
+    uint64_t claim_hash;            /* of a claim that was exactly what the table says; 0: none */
     struct cluster_node *successor; /* got its last slot while it was FAIL; NULL: nobody did */
     uint64_t succession;            /* which one that was of all that we saw */
     struct cluster_report *reports;
@@ -134,7 +136,8 @@ struct cluster {
     struct cluster_actions *out;
     bool started;
     struct cluster_counts counts;
-    uint64_t refused_us; /* the last alarm about words from where they may not come from */
+    uint64_t joining_until_us; /* shortly after the last handshake */
+    uint64_t refused_us;       /* the last alarm about words from where they may not come from */
 
     struct cluster_node *self;
     /* Which of our addresses the others use, by a MEET to us, or the first PING. */
@@ -198,10 +201,10 @@ struct cluster {
     uint64_t persist_began_us;                /* of the save in flight */
     uint64_t view_version, view_settled, settling_version; /* 0: nothing is settling */
     enum cluster_want view_want, pong_want;
-    bool broadcast_want;                            /* PONG to all at the end of the step */
+    bool broadcast_want; /* PONG to all at the end of the step */
     uint64_t pong_version, pong_built_us;
     uint64_t pong_stale_us; /* it has been used, and is built again from then on; 0: unused */
-    char following_id[BUS_NAME_SIZE + 1];           /* last REPLICATE; empty: none */
+    char following_id[BUS_NAME_SIZE + 1]; /* last REPLICATE; empty: none */
     char following_ip[BUS_IP_SIZE];
     uint16_t following_port;
     bool follow_by_command;

@@ -253,8 +253,10 @@ void cluster_frame_take(struct cluster *c, const struct cluster_event_frame *eve
             life_take(c, sender, ping);
         if (link->id & CLUSTER_LINK_INBOUND) {
             /* The first PING may belong to a handshake that the peer will give up. */
-            if (link->node == sender)
+            if (link->node == sender) {
                 sender->flags &= (uint16_t)~BUS_NODE_MEET;
+                sender->meet_until_us = 0;
+            }
             cluster_link_bind(c, link, sender);
             if (tells)
                 site_greet(c, sender);
