@@ -12,6 +12,7 @@ executable('cluster-sim-bench', '../../bench/cluster/sim/cluster_sim_bench.c', l
 test('sim/seeds', sim, args: ['--jobs', '2'], suite: 'sim', priority: 20, timeout: 900)
 test('sim/takeover_after_gossip', sim, args: ['--seed', '712403772', '--seconds', '60'], suite: 'sim')
 test('sim/hopeless_candidate', sim, args: ['--cuts', 'random', '--seed', '27011250'], suite: 'sim')
+test('sim/rival_vouchers', sim, args: ['--cuts', 'random', '--seed', '27013894'], suite: 'sim')
 test('sim/scenarios', sim, args: ['--scenario', 'all'], suite: 'sim', timeout: 300)
 test('sim/cuts', sim, args: ['--cuts', 'cases', '--every', '97'], suite: 'sim', timeout: 300)
 test('sim/cuts_random', sim, args: ['--cuts', 'random', '--seeds', '60'], suite: 'sim', timeout: 300)

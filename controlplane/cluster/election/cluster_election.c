@@ -244,7 +244,8 @@ static void ask_round(struct cluster *c, bool all)
     struct cluster_frame *fail =
         primary_is_silent(c) ? cluster_build_fail(c, c->self->primary) : NULL;
     for (uint32_t i = 0; i < c->node_count; i++) {
-        const struct cluster_node *n = c->nodes[i];
+        struct cluster_node *n = c->nodes[i];
+        n->election.vouchers_relayed = 0;
         /* The request also prolongs the pause of a primary that does not vote. */
         bool due =
             owes_vote(c, n) || (n == c->self->primary && node_has_slots(n) && !node_votes(c, n));

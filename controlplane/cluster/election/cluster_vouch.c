@@ -103,16 +103,17 @@ static void vouch_give(struct cluster *c, const struct cluster_node *candidate, 
     message_send(c, candidate, ELECTION_VOUCH, vouch);
 }
 
-/* The request follows immediately, so that the voter need not wait for its repetition. */
+/* The request follows the voucher that completes the majority. Until its next repetition, another
+ * candidate's vouchers could replace these. */
 static void vouch_relay(struct cluster *c, struct cluster_node *voucher, struct vouch vouch)
 {
     const struct cluster_link *link = cluster_link_to(vouch.voter);
     if (!link || vouch.voter->election.acked_epoch == vouch.epoch)
         return;
     message_send(c, vouch.voter, ELECTION_VOUCHED, (struct vouch){vouch.epoch, voucher, 0});
-    if (vouch.voter->election.pressed_epoch != vouch.epoch)
+    uint32_t needed = cluster_size(c) / 2; /* besides the voter itself */
+    if (++vouch.voter->election.vouchers_relayed == needed)
         cluster_send(c, link->id, c->election.request);
-    vouch.voter->election.pressed_epoch = vouch.epoch;
 }
 
 void vouch_message_take(struct cluster *c, struct cluster_node *sender, const struct bus_message *m)

@@ -96,7 +96,7 @@ struct election_node {
     uint64_t supported_epoch;  /* of a replica: this node's last vote for it, or a bound on that */
     uint64_t promised_epoch;   /* of a voter: its replicas get no vote up to this epoch */
     uint64_t voucher_epoch;    /* it has vouched for this node in that epoch */
-    uint64_t pressed_epoch;    /* this candidate has repeated its request after a vouch for it */
+    uint32_t vouchers_relayed; /* to it, since this candidate's last round of requests */
     uint64_t doubted_us;       /* when it last answered this candidate with a doubt */
     bool concurrent;           /* its headers have BUS_MFLAG_CONCURRENT */
     uint64_t acked_epoch;      /* its last vote for us */
