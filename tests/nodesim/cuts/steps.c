@@ -163,7 +163,8 @@ static void node_halt(unsigned node, enum action action)
     else
         process_pause(nodes[node].process, STALL_NS);
     stalled |= (unsigned)(action == DO_stall) << node;
-    terminated_ns[node] = 0;
+    if (action != DO_stall)
+        terminated_ns[node] = 0;
     reach_set_up(node, false);
 }
 
@@ -171,6 +172,8 @@ static void node_return(unsigned node)
 {
     if (stalled >> node & 1) {
         process_resume(nodes[node].process);
+        if (terminated_ns[node] != 0)
+            terminated_ns[node] = now_ns; /* its shutdown continues */
     } else {
         nodes[node].host->off = false;
         node_start(&nodes[node]);
@@ -371,6 +374,13 @@ static bool sample(uint64_t after_ns)
     is_done &= migration_follow();
     newcomer_follow();
     views_refresh();
+    /* A node closes its connections shortly before it exits. */
+    each_in (node, reach_up()) {
+        if (terminated_ns[node] != 0 && !views[node].has_answered) {
+            sleep_ns(SAMPLE_NS);
+            (void)exits_follow();
+        }
+    }
     return promises_check() && is_done;
 }
 
