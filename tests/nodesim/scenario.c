@@ -197,8 +197,12 @@ static void service_await(void)
 /* The cluster must be in its steady state. */
 static void shards_note(void)
 {
+    const struct server *upstreams[NODES_MAX];
+    each_node (n)
+        upstreams[n - nodes] = node_upstream(n);
+    /* The nodes run during those calls, and their checks must not see a part of the change. */
     each_node (n) {
-        const struct server *upstream = node_upstream(n);
+        const struct server *upstream = upstreams[n - nodes];
         n->shard = upstream != NULL ? upstream : n;
         n->is_new = !n->is_listed;
     }
