@@ -323,17 +323,19 @@ bool records_version_take(struct cluster *c, struct cluster_node *n, uint64_t ve
 }
 
 /* An outdated record, or that of a node that may be dead, keeps only the slots that this node still
- * assigns to it. An operator may have given the others away without a greater epoch. */
+ * assigns to it. An operator may have given the others away without a greater epoch. This node's
+ * own takeover counts once its headers show it, or an older claim could win the freed slots. */
 void records_append(const struct cluster *c, const struct cluster_node *n, struct text *out)
 {
     uint8_t slots[BUS_SLOTS_SIZE];
     node_record_slots(&n->records.view, slots);
+    bool hides_own_epoch = c->shown.config_epoch != c->self->config_epoch;
     if (node_has(n, BUS_NODE_PFAIL | BUS_NODE_FAIL) || node_is_silent(c, n) ||
         !node_record_is_current(n))
         SLOTS_EACH (slot, slots) {
             const struct cluster_node *owner = cluster_slot_node(c, slot);
-            bus_slot_set(slots, slot,
-                         owner && owner == (n->records.view.primary_id ? n->primary : n));
+            bool is_assigned = owner && owner == (n->records.view.primary_id ? n->primary : n);
+            bus_slot_set(slots, slot, is_assigned || (owner == c->self && hides_own_epoch));
         }
     node_record_encode(out, &n->records.view, slots);
 }
