@@ -237,6 +237,8 @@ static void check_fail(struct sim_node *node, const uint8_t *name)
     if (j->following == subject->index && judge_is_silent(node, subject->index))
         return;
     uint64_t valid_us = sim_timeout_us(sim) * REPORT_VALIDITY, now_us = node->event_us;
+    if (node->is_stock)
+        valid_us += MS; /* Redis compares whole milliseconds */
     unsigned count = sim_node_is_primary(node);
     for (unsigned by = 0; by < sim->count; by++) {
         uint64_t at_us = j->reported_us[subject->index][by];
