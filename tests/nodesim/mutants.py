@@ -62,7 +62,7 @@ MUTANTS = (
     ("durable full_resync", "replica_link.c", "link->payload_log_end = repl", "link->payload_log_end = 0 * repl"),
     ("durable kinds_of_writes", "follower_apply.c", "repl_pending_applied(f->worker, NULL);", "return;"),
     ("lost_files deleted", "aof_watch.c", "us >= PATH_CHECK_US)", "us >= 8 * PATH_CHECK_US)"),
-    ("lost_files replaced", "aof_watch.c", "checksum == a->manifest_checksum", "true"),
+    ("lost_files other_names", "aof_watch.c", "checksum == a->manifest_checksum", "true"),
     ("durable_cluster overlap", "follower.c", "aof_durable_await(f->worker,", "("),
     ("durable_cluster moving_slot", "redirect.c", "gate_reveals_keys(r->call->worker);", ""),
 )

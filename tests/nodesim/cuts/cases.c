@@ -31,6 +31,8 @@ const char *const known_cases[] = {
     "uneven link:A:a2 failover:a failover:a2",
     "uneven stall:a+sigterm:A",
     "uneven stall:a2+sigterm:A",
+    "uneven/sync stall:a2+sigterm:A",
+    "site stall:b2+sigterm:B",
     "uneven stall:C link:B:C+start:C",
     "pairs/sync link:C:B+link:A:B migrate:C:A",
     "uneven/sync bus:A:b kill:B failover:a",
