@@ -12,6 +12,7 @@ executable('cluster-sim-bench', '../../bench/cluster/sim/cluster_sim_bench.c', l
 test('sim/seeds', sim, args: ['--jobs', '2'], suite: 'sim', priority: 20, timeout: 900)
 test('sim/takeover_after_gossip', sim, args: ['--seed', '712403772', '--seconds', '60'], suite: 'sim')
 test('sim/unsaved_takeover', sim, args: ['--seed', '27017223', '--seconds', '60'], suite: 'sim')
+test('sim/trimmed_record', sim, args: ['--seed', '27020343', '--seconds', '60'], suite: 'sim')
 test('sim/hopeless_candidate', sim, args: ['--cuts', 'random', '--seed', '27011250'], suite: 'sim')
 test('sim/rival_vouchers', sim, args: ['--cuts', 'random', '--seed', '27013894'], suite: 'sim')
 test('sim/scenarios', sim, args: ['--scenario', 'all'], suite: 'sim', timeout: 300)

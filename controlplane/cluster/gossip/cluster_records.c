@@ -175,6 +175,18 @@ static void claim_limit(const struct cluster *c, const struct cluster_node *n, u
     }
 }
 
+/* A slot that a relay has removed must not count as given up, or any old claim could take it. */
+static void claim_complete(const struct cluster *c, const struct cluster_node *n, uint8_t *slots)
+{
+    const struct node_record *r = &n->records.view;
+    const struct cluster_node *owner = r->primary_id ? cluster_member_find(c, r->primary_id) : n;
+    if (!(r->flags & NODE_RECORD_TRIMMED) || !owner)
+        return;
+    for (unsigned slot = 0; slot < SLOTS; slot++)
+        if (cluster_slot_node(c, slot) == owner && !bus_slot_get(c->unclaimed, slot))
+            bus_slot_set(slots, slot, true);
+}
+
 /* The record takes the place of a PING that has not arrived. */
 static void apply(struct cluster *c, struct cluster_node *n)
 {
@@ -182,6 +194,7 @@ static void apply(struct cluster *c, struct cluster_node *n)
     uint8_t slots[BUS_SLOTS_SIZE];
     node_record_slots(r, slots);
     claim_limit(c, n, slots);
+    claim_complete(c, n, slots);
     const struct bus_header h = {
         .flags = r->flags & NODE_RECORD_NOFAILOVER ? BUS_NODE_NOFAILOVER : 0,
         .current_epoch = r->current_epoch,
@@ -323,19 +336,20 @@ bool records_version_take(struct cluster *c, struct cluster_node *n, uint64_t ve
 }
 
 /* An outdated record, or that of a node that may be dead, keeps only the slots that this node still
- * assigns to it. An operator may have given the others away without a greater epoch. This node's
- * own takeover counts once its headers show it, or an older claim could win the freed slots. */
+ * assigns to it. An operator may have given the others away without a greater epoch. */
 void records_append(const struct cluster *c, const struct cluster_node *n, struct text *out)
 {
+    struct node_record record = n->records.view;
     uint8_t slots[BUS_SLOTS_SIZE];
-    node_record_slots(&n->records.view, slots);
-    bool hides_own_epoch = c->shown.config_epoch != c->self->config_epoch;
+    node_record_slots(&record, slots);
     if (node_has(n, BUS_NODE_PFAIL | BUS_NODE_FAIL) || node_is_silent(c, n) ||
         !node_record_is_current(n))
         SLOTS_EACH (slot, slots) {
             const struct cluster_node *owner = cluster_slot_node(c, slot);
-            bool is_assigned = owner && owner == (n->records.view.primary_id ? n->primary : n);
-            bus_slot_set(slots, slot, is_assigned || (owner == c->self && hides_own_epoch));
+            if (owner && owner == (record.primary_id ? n->primary : n))
+                continue;
+            bus_slot_set(slots, slot, false);
+            record.flags |= NODE_RECORD_TRIMMED;
         }
-    node_record_encode(out, &n->records.view, slots);
+    node_record_encode(out, &record, slots);
 }
