@@ -44,6 +44,16 @@ static inline void entry_stored(struct ks *ks, const struct key *key, const stru
         due_note_entry(ks, key, old, e);
 }
 
+/* [locked] Sets the clock of e, which is about to replace old or, if old is NULL, to add a key. */
+static inline void entry_clock_store(struct ks *ks, const struct key *key, struct entry *e,
+                                     const struct entry *old, bool same_value)
+{
+    if (likely_false(s3fifo_is_on(ks->shared)))
+        s3fifo_store(ks, key, e, old);
+    else if (old && (same_value || likely_false(clock_counts_accesses())))
+        entry_clock_set(e, entry_clock(old));
+}
+
 /* ---- entry_make.c ---- */
 /* A copy of e with another expiry, that takes over its value; NULL: no memory. */
 struct entry *entry_with_expiry(struct ks *ks, const struct entry *e, int64_t expiry_ms);

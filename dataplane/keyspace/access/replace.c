@@ -2,6 +2,7 @@
 #include "config.h"
 #include "deadlines.h"
 #include "hot.h"
+#include "ks_access.h"
 #include "observers.h"
 #include "plain.h"
 #include "reservation.h"
@@ -12,11 +13,12 @@ bool ks_replaces_begin(struct ks *ks, struct ks_replaces *r)
     const struct keyspace *k = ks->shared;
     uint64_t max = (uint64_t)config_get()->maxmemory_bytes;
     uint32_t hooks = ks_tells(k);
-    if (ks->crowded || cut_lives(k) || hooks >= TELL_KEYS || clock_counts_accesses() ||
+    if (ks->crowded || cut_lives(k) || hooks >= TELL_KEYS ||
         (max > 0 && ks_used_may_exceed(ks, max)))
         return false;
     r->notifies = hooks & TELL_CHANGES;
     r->clock = clock_lru(ks_now(ks));
+    r->counts_accesses = clock_counts_accesses();
     r->may_grow = max == 0;
     return retire_refill(&ks->p->retire);
 }
@@ -49,16 +51,29 @@ static hot_noinline bool size_changes(struct ks *ks, const struct ks_replaces *r
     return true;
 }
 
+/* [locked] Gives the new entry the old one's access count, as the SET handler and ks_put() do. */
+static hot_noinline void clock_inherit(struct ks *ks, const struct key *key, struct entry *e,
+                                       struct entry *old)
+{
+    if (eviction_is_lfu(config_get()->maxmemory_policy))
+        entry_touch(ks, old);
+    entry_clock_store(ks, key, e, old, false);
+}
+
 /* [locked] Stores the new entry in *at and retires the old one. word is the old bucket word, which
  * points to a small inline string with the same key. Returns false if the entry may not grow. */
-static inline bool replace_at(struct ks *ks, const struct ks_replaces *r, struct slot_write *slot,
-                              _Atomic(uint64_t) *at, uint64_t word, struct swap swap)
+static inline bool replace_at(struct ks *ks, const struct ks_replaces *r, const struct key *key,
+                              struct slot_write *slot, _Atomic(uint64_t) *at, uint64_t word,
+                              struct swap swap)
 {
     struct ks_private *p = ks->p;
     if (likely_false(swap.from != swap.to) && !size_changes(ks, r, swap))
         return false;
+    struct entry *old = word_entry(word);
+    if (likely_false(r->counts_accesses))
+        clock_inherit(ks, key, swap.entry, old);
     if (likely_false(r->notifies))
-        ks->on_change(ks->hook_arg, (uint16_t)(slot - ks->shared->writes));
+        ks->on_change(ks->hook_arg, key->slot);
     /* The slot version is odd during the change, as in section_change(). The bucket version is
      * unchanged, because this store cannot make a reader miss a key. */
     uint32_t before = atomic_load_explicit(&slot->version, memory_order_relaxed);
@@ -66,7 +81,6 @@ static inline bool replace_at(struct ks *ks, const struct ks_replaces *r, struct
     atomic_store_explicit(at, word_with_entry(word, swap.entry), memory_order_release);
     atomic_store_explicit(&slot->version, before + 2, memory_order_release);
     share_add(&p->share->changes, 1);
-    struct entry *old = word_entry(word);
     if (likely_false(!recycle_put(&p->retire.recycle, old, swap.from)))
         retire_replaced_slowly(ks, old, entry_string_bytes(old));
     return true;
@@ -83,7 +97,7 @@ static hot_noinline bool replace_after_search(struct ks *ks, const struct ks_rep
     if (!old || !entry_is_short_of(old, key->name))
         return false;
     swap.from = (uint8_t)ks_mem_class(entry_short_bytes(old));
-    return replace_at(ks, r, &ks->shared->writes[key->slot], &place.at->words[place.index],
+    return replace_at(ks, r, key, &ks->shared->writes[key->slot], &place.at->words[place.index],
                       place.word, swap);
 }
 
@@ -103,7 +117,7 @@ static inline bool replace_locked(struct ks *ks, const struct ks_replaces *r,
      * entry cannot have been reused. */
     if (likely_false(word_entry(word) != lookup->seen))
         return replace_after_search(ks, r, &lookup->key, root, swap);
-    return replace_at(ks, r, slot, at, word, swap);
+    return replace_at(ks, r, &lookup->key, slot, at, word, swap);
 }
 
 /* Not inlined, so that it does not compete for registers with the GET path in its caller. */
@@ -174,7 +188,7 @@ static bool replace_any_locked(struct ks *ks, const struct ks_replaces *r, const
     _Atomic(uint64_t) *at = &place.at->words[place.index];
     uint64_t word = atomic_load_explicit(at, memory_order_relaxed) & ~WORD_VOLATILE;
     uint32_t was = entry_head(old), is = entry_head(e);
-    if (!replace_at(ks, r, slot, at, word | (entry_has_expiry(e) ? WORD_VOLATILE : 0), swap))
+    if (!replace_at(ks, r, key, slot, at, word | (entry_has_expiry(e) ? WORD_VOLATILE : 0), swap))
         return false;
     slot_counted(ks, key->slot, was, is);
     deadlines_key_stored(ks->shared, key, old_ms, expiry_ms);

@@ -13,9 +13,10 @@
 #define KS_REPLACE_VALUE_MAX 127 /* bytes; longer values always need ks_put() */
 
 struct ks_replaces {
-    uint32_t clock; /* LRU clock for the new entries */
-    bool may_grow;  /* maxmemory is not set, so an entry may move to a larger size class */
-    bool notifies;  /* call on_change, as ks_put() does */
+    uint32_t clock;       /* LRU clock for the new entries */
+    bool counts_accesses; /* LFU or S3-FIFO: a new entry inherits the old one's clock instead */
+    bool may_grow;        /* maxmemory is not set, so an entry may move to a larger size class */
+    bool notifies;        /* call on_change, as ks_put() does */
 };
 
 /* Starts a series. Returns false if the current state requires ks_put() for every write. */

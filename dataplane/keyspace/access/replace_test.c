@@ -1,7 +1,9 @@
 /* ks_replace() has the same effects as ks_put(). */
+#include "entry_clock.h"
 #include "ks_internal.h"
 #include "ks_test.h"
 #include "replace.h"
+#include "s3fifo.h"
 
 static char letters[ENTRY_EMBED_MAX + 2];
 
@@ -247,16 +249,12 @@ static void refused(struct ks *ks, const struct key *key)
 static void other_cases_fall_back_to_put(void **state)
 {
     struct ks *ks = ((struct ks_fixture *)*state)->ks;
-    struct key key = test_key("key"), none = test_key("none"), with_ttl = test_key("mortal");
+    struct key key = test_key("key"), none = test_key("none");
     struct key toy = test_key("toy");
     _Atomic(bool) dirty = false;
     struct ks_watch watch = {0};
     put(ks, &key, 5);
     refused(ks, &none);
-    test_set(ks, with_ttl, "x", ks->now_ms + 1000);
-    test_config("maxmemory-policy", "allkeys-lfu");
-    refused(ks, &with_ttl);
-    test_config("maxmemory-policy", "noeviction");
     struct entry *e = ks_entry_object(ks, &toy, OBJ_LIST, ENC_QUICKLIST, toy_new(1), EXPIRY_NONE);
     ks_lock(ks, toy.slot);
     ks_put(ks, &toy, e);
@@ -269,9 +267,6 @@ static void other_cases_fall_back_to_put(void **state)
     ks_tell_keys(ks->shared, true);
     refused(ks, &key);
     ks_tell_keys(ks->shared, false);
-    test_config("maxmemory-policy", "allkeys-lfu");
-    refused(ks, &key);
-    test_config("maxmemory-policy", "noeviction");
     _Atomic(uint32_t) *lock = &ks->shared->writes[key.slot].lock;
     assert_true(slot_try_lock(lock));
     refused(ks, &key);
@@ -286,6 +281,38 @@ static void other_cases_fall_back_to_put(void **state)
     assert_true(replace(ks, &key, 90));
     ks_flush_all(ks);
     refused(ks, &key);
+}
+
+static uint32_t clock_of(struct ks *ks, const struct key *key)
+{
+    return entry_clock(ks_get(ks, key, KS_READ_NO_TOUCH));
+}
+
+/* Under S3-FIFO the clock also ties the entry to its place in a queue. */
+static void the_new_entry_inherits_the_access_count(void **state)
+{
+    struct ks *ks = ((struct ks_fixture *)*state)->ks;
+    struct key key = test_key("key"), with_ttl = test_key("mortal");
+    test_config("maxmemory-policy", "allkeys-lfu");
+    test_config("lfu-log-factor", "0");
+    put(ks, &key, 5);
+    uint32_t clock = clock_of(ks, &key);
+    assert_true(replace(ks, &key, 9));
+    assert_int_equal(clock_of(ks, &key), clock + 1);
+    test_config("lfu-log-factor", "10");
+    test_config("maxmemory-policy", "allkeys-s3fifo");
+    test_config("maxmemory", "1gb");
+    while (s3fifo_upkeep(ks))
+        ;
+    test_set(ks, with_ttl, "xxxxxxxxx", ks->now_ms + 1000);
+    clock = clock_of(ks, &with_ttl);
+    assert_int_not_equal(clock_s3fifo_tag(clock), 0);
+    for (unsigned i = 0; i < 2; i++) {
+        assert_true(replace(ks, &with_ttl, 9));
+        assert_int_equal(clock_of(ks, &with_ttl), clock + 1);
+    }
+    test_config("maxmemory", "0");
+    test_config("maxmemory-policy", "noeviction");
 }
 
 /* An expired key is deleted first, so the write creates a new key. */
@@ -321,6 +348,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(expiry_is_that_of_the_new_one, ks_setup, ks_teardown),
         cmocka_unit_test_setup_teardown(encodings_are_those_of_set, ks_setup, ks_teardown),
         cmocka_unit_test_setup_teardown(other_cases_fall_back_to_put, ks_setup, ks_teardown),
+        cmocka_unit_test_setup_teardown(the_new_entry_inherits_the_access_count, ks_setup,
+                                        ks_teardown),
         cmocka_unit_test_setup_teardown(an_expired_key_is_deleted_first, ks_setup, ks_teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -223,16 +223,6 @@ static bool expires_first(struct ks *ks, const struct key *key, struct entry *ol
            entry_drop(ks, key, place, DROP_EXPIRED);
 }
 
-/* [locked] Sets the clock of e, which is about to replace old or, if old is NULL, to add a key. */
-static inline void entry_clock_store(struct ks *ks, const struct key *key, struct entry *e,
-                                     const struct entry *old, bool same_value)
-{
-    if (likely_false(s3fifo_is_on(ks->shared)))
-        s3fifo_store(ks, key, e, old);
-    else if (old && (same_value || likely_false(clock_counts_accesses())))
-        entry_clock_set(e, entry_clock(old));
-}
-
 void entry_modified(struct ks *ks, struct entry *e)
 {
     if (likely_false(eviction_is_lrm(config_get()->maxmemory_policy)))
