@@ -206,7 +206,8 @@ static uint32_t batch_execute(struct lcore *l, struct batch *b)
 }
 
 /* One more command of an input; false: nothing more is to be had from it in this batch. */
-static hot_noinline bool batch_parse_one(struct batch *b, struct batch_input *in, bool *table_borrowed)
+static hot_noinline bool batch_parse_one(struct batch *b, struct batch_input *in,
+                                         bool *table_borrowed)
 {
     struct session *s = in->session;
     struct resp_limits limits = session_parse_limits(s);
@@ -358,7 +359,7 @@ uint32_t batch_run(struct lcore *l)
         executed = batch_hot_resume(l);
     do {
         waiting = session_queue_count(&l->ready); /* without those that become ready meanwhile */
-        for (; waiting > 0 && executed < b->commands_left && !b->late && !b->cut; waiting--)
+        for (; waiting > 0 && batch_has_budget(b, executed); waiting--)
             executed += batch_serve(l, session_queue_take(&l->ready));
         executed += batch_finish(l, b);
     } while (likely_false(b->bulk) && batch_repeats(l, executed, ++passes));

@@ -108,11 +108,15 @@ static void clients_wait(struct batch *b, unsigned place, uint32_t from, uint32_
         if (item->input->held || s->flags & (SESSION_CLOSING | SESSION_CLOSE_AFTER_REPLY))
             continue;
         batch_hold(item->input, item->start);
+        /* Waiting clients have priority, which one that has had its turn must not keep. */
+        if (b->resumed != HOT_NO_PLACE && item->input->served)
+            continue;
         if (!(s->flags & SESSION_READABLE))
             session_queue_put(&b->waiting[place], s);
         s->flags |= SESSION_READABLE;
     }
     b->put_off += to - from;
+    b->shift_missed = true;
 }
 
 /* Executes the items from `from` to before `to` in a shift, or lets their clients wait for one. */
@@ -152,8 +156,6 @@ uint32_t batch_hot_execute(struct lcore *l)
         else
             executed += place_execute(l, place, from, from + counts[place]);
     }
-    if (b->item_count > 0)
-        b->resumed = HOT_NO_PLACE;
     if (b->put_off > 0)
         b->late |= clock_tsc() > b->until_tsc;
     return executed;
@@ -161,18 +163,21 @@ uint32_t batch_hot_execute(struct lcore *l)
 
 /* ---- waiting clients ---- */
 
-/* Serves the clients at the head of the queue, as many as fill one burst. */
-static uint32_t place_resume(struct lcore *l, unsigned place)
+/* Serves the waiting clients until the iteration's budget is spent or a shift does not begin. They
+ * have left the ready queue before the clients that are in it now, so their turn comes first. */
+static uint32_t place_resume(struct lcore *l, unsigned place, uint32_t executed_before)
 {
     struct batch *b = l->batch;
     struct session_queue *q = &b->waiting[place];
     uint32_t executed = 0, left = session_queue_count(q);
-    for (b->resumed = place; left > 0 && b->resumed == place; left--)
+    b->resumed = place;
+    b->shift_missed = false;
+    for (; left > 0 && !b->shift_missed && batch_has_budget(b, executed_before + executed); left--)
         executed += batch_serve(l, session_queue_take(q));
     executed += batch_finish(l, b);
     b->resumed = HOT_NO_PLACE;
-    /* If the shift has not begun, those clients are at the tail now, and must stay first. */
-    for (; executed == 0 && left > 0; left--)
+    /* The clients that have missed the shift are at the tail now, and must stay first. */
+    for (; b->shift_missed && left > 0; left--)
         session_queue_put(q, session_queue_take(q));
     return executed;
 }
@@ -187,7 +192,7 @@ uint32_t batch_hot_resume(struct lcore *l)
         if (session_queue_count(&b->waiting[place]) == 0)
             ks_hot_idle(ks, place, b->burst_tsc);
         else if (!b->late && ks_shift_is_near(ks, place, clock_tsc()))
-            executed += place_resume(l, place);
+            executed += place_resume(l, place, executed);
     }
     return executed;
 }

@@ -47,8 +47,9 @@ struct batch {
     uint32_t ahead_max; /* BATCH_COMMANDS, or less after a client was parked amid its pipeline */
     /* batch_hot.c. The lcore has a ticket, or is about to take one, for each queue with clients. */
     struct session_queue waiting[HOT_PLACES]; /* for the shift at that place */
-    unsigned resumed; /* the place whose waiting clients fill the burst, or HOT_NO_PLACE */
-    uint32_t put_off; /* items of this burst that wait for a shift */
+    unsigned resumed;  /* the place whose waiting clients fill the burst, or HOT_NO_PLACE */
+    bool shift_missed; /* clients have had to wait since `resumed` was set */
+    uint32_t put_off;  /* items of this burst that wait for a shift */
 };
 
 /* again: as in struct command_hint. */
@@ -66,6 +67,12 @@ static inline void batch_item_set(struct batch_item *item, struct batch_input *i
 static inline bool batch_is_full(const struct batch *b)
 {
     return b->item_count == b->ahead || b->slice_count > BATCH_SLICES_FULL;
+}
+
+/* Returns true if the iteration, which has executed so many commands, may serve another client. */
+static inline bool batch_has_budget(const struct batch *b, uint32_t executed)
+{
+    return executed < b->commands_left && !b->late && !b->cut;
 }
 
 /* ---- batch.c ---- */

@@ -90,6 +90,27 @@ static void each_waiting_command_runs_once_and_in_order(void **state)
     }
 }
 
+/* The other client has a turn after each writer has had one, as it would without shifts. */
+static void waiting_clients_keep_their_turns(void **state)
+{
+    enum { CLIENTS = 20, DEPTH = 40 };
+    struct peer *peers[CLIENTS], *other = peer_open(*state);
+    char pipeline[DEPTH * (sizeof(INCR) - 1)];
+    for (unsigned n = 0; n < DEPTH; n++)
+        memcpy(pipeline + n * (sizeof(INCR) - 1), INCR, sizeof(INCR) - 1);
+    for (unsigned i = 0; i < CLIENTS; i++) {
+        peers[i] = peer_open(*state);
+        peer_send(peers[i], pipeline, sizeof(pipeline));
+    }
+    peer_rounds(other, 10 * ROUNDS);
+    SEND(other, GET);
+    shifts_refused = false;
+    peer_expect(other, "$3\r\n800\r\n");
+    for (unsigned i = 0; i < CLIENTS; i++)
+        peer_abort(peers[i]);
+    peer_close(other);
+}
+
 static void a_waiting_client_may_leave_or_be_killed(void **state)
 {
     struct peer *leaves = peer_open(*state), *killed = peer_open(*state);
@@ -136,6 +157,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(other_clients_are_served_meanwhile, setup, node_teardown),
         cmocka_unit_test_setup_teardown(each_waiting_command_runs_once_and_in_order, setup,
                                         node_teardown),
+        cmocka_unit_test_setup_teardown(waiting_clients_keep_their_turns, setup, node_teardown),
         cmocka_unit_test_setup_teardown(a_waiting_client_may_leave_or_be_killed, setup,
                                         node_teardown),
         cmocka_unit_test_setup_teardown(watch_and_blocked_clients_see_each_write, setup,
