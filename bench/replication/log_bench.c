@@ -28,7 +28,6 @@ static struct lcore lcores[2];
 struct request {
     char key[16];
     struct slice argv[3];
-    struct command_hint hint;
 };
 
 static void request_make(struct request *r, const char *name, uint64_t number)
@@ -42,12 +41,13 @@ static void request_make(struct request *r, const char *name, uint64_t number)
 static uint64_t burst(struct session *s, struct request *r, uint32_t argc)
 {
     struct worker *w = s->worker;
+    struct command_hint hints[BURST];
     uint64_t start = clock_tsc();
     for (unsigned i = 0; i < BURST; i++)
-        r[i].hint = (struct command_hint){.session = s, .argv = r[i].argv, .argc = argc};
-    command_prefetch(&r[0].hint, BURST, sizeof(r[0]));
+        hints[i] = (struct command_hint){.session = s, .argv = r[i].argv, .argc = argc};
+    command_prefetch(hints, BURST);
     for (unsigned i = 0; i < BURST; i++)
-        command_execute(s, r[i].argv, argc, &r[i].hint);
+        command_execute(s, r[i].argv, argc, &hints[i]);
     repl_feed_run(w);
     return clock_tsc() - start;
 }

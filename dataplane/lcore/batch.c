@@ -28,6 +28,9 @@ struct batch *batch_new(void)
         return NULL;
     b->ahead = b->ahead_max = BATCH_COMMANDS;
     b->resumed = HOT_NO_PLACE;
+    _Static_assert(BATCH_SESSIONS <= UINT8_MAX + 1, "an input's index has one byte");
+    for (unsigned i = 0; i < BATCH_SESSIONS; i++)
+        b->inputs[i].index = (uint8_t)i;
     return b;
 }
 
@@ -56,17 +59,18 @@ void batch_hold(struct batch_input *in, size_t from)
 }
 
 /* Whether the session's next command may run now; else it stays, or is gone with the session. */
-static inline bool batch_lets_run(struct batch *b, struct batch_item *item)
+static inline bool batch_lets_run(struct batch *b, struct command_hint *item)
 {
     const uint32_t over = SESSION_CLOSING | SESSION_CLOSE_AFTER_REPLY;
-    uint32_t flags = item->hint.session->flags;
-    if (likely_false(item->input->held || flags & over))
+    struct batch_input *in = batch_input_of(b, item);
+    uint32_t flags = item->session->flags;
+    if (likely_false(in->held || flags & over))
         return false;
     if (likely_false(flags & SESSION_PARKED || b->late)) {
-        batch_hold(item->input, item->start);
+        batch_hold(in, item->offset);
         return false;
     }
-    item->input->served = true;
+    in->served = true;
     return true;
 }
 
@@ -77,17 +81,17 @@ static void heads_forget_last(struct batch *b)
 
 /* Any command. How many have run: none where it has to wait. */
 static inline __attribute__((always_inline)) uint32_t
-batch_execute_one(struct lcore *l, struct batch *b, struct batch_item *item, bool gated)
+batch_execute_one(struct lcore *l, struct batch *b, struct command_hint *item, bool gated)
 {
-    struct session *s = item->hint.session;
+    struct session *s = item->session;
     if (gated)
-        gate_execute(&item->hint);
+        gate_execute(item);
     else
-        command_execute(s, item->hint.argv, item->hint.argc, &item->hint);
+        command_execute(s, item->argv, item->argc, item);
     b->late |= l->worker.tsc > b->until_tsc; /* its end, or 0: nobody reads a clock for it */
     if (likely_true(!session_is_postponed(s)))
         return 1;
-    batch_hold(item->input, item->start);
+    batch_hold(batch_input_of(b, item), item->offset);
     return 0;
 }
 
@@ -127,11 +131,11 @@ static void batch_ahead_follow(struct batch *b, uint32_t executed, uint64_t end_
 static hot_noinline void batch_count_clients(const struct batch *b)
 {
     for (uint32_t i = 0; i < b->item_count;) {
-        const struct batch_input *in = b->items[i].input;
-        size_t start = b->items[i].start;
+        const struct batch_input *in = &b->inputs[b->items[i].input];
+        size_t start = b->items[i].offset;
         uint32_t commands = 0;
-        for (; i < b->item_count && b->items[i].input == in; i++)
-            commands += b->items[i].start < in->parsed;
+        for (; i < b->item_count && b->items[i].input == in->index; i++)
+            commands += b->items[i].offset < in->parsed;
         if (commands > 0)
             client_stats_add(in->session, commands, in->parsed - start);
     }
@@ -145,8 +149,8 @@ batch_execute_items(struct lcore *l, struct batch *b, uint32_t from, uint32_t to
     uint32_t executed = 0;
     const struct session *plain = NULL; /* whose last command has changed nothing of all this */
     for (uint32_t i = from; i < to;) {
-        struct batch_item *item = &b->items[i];
-        struct session *s = item->hint.session;
+        struct command_hint *item = &b->items[i];
+        struct session *s = item->session;
         if (s != plain) {
             if (!batch_lets_run(b, item)) {
                 i++;
@@ -155,14 +159,13 @@ batch_execute_items(struct lcore *l, struct batch *b, uint32_t from, uint32_t to
             if (likely_true(s != b->other))
                 burst_switch_client(&l->worker); /* all that a client has here stands in a row */
         }
-        uint32_t served = gated ? gate_serves(&item->hint, to - i, sizeof(*item))
-                                : burst_serves(&item->hint, to - i, sizeof(*item));
+        uint32_t served = gated ? gate_serves(item, to - i) : burst_serves(item, to - i);
         plain = served > 0 ? s : NULL;
         executed += served;
         i += served;
         if (likely_false(served == 0)) {
             if (i + KS_VALUES_AHEAD < to)
-                command_prefetch_again(l->worker.ks, &item[KS_VALUES_AHEAD].hint);
+                command_prefetch_again(l->worker.ks, &item[KS_VALUES_AHEAD]);
             executed += batch_execute_one(l, b, item, gated);
             b->other = s;
             i++;
@@ -180,7 +183,7 @@ static uint32_t batch_execute(struct lcore *l, struct batch *b)
 {
     BATCH_STAGE(BATCH_PARSED);
     if (b->item_count > 0)
-        command_prefetch(&b->items[0].hint, b->item_count, sizeof(b->items[0]));
+        command_prefetch(b->items, b->item_count);
     BATCH_STAGE(BATCH_FOUND);
     command_burst_begin(&l->worker);
     uint32_t executed;

@@ -17,18 +17,18 @@ _Static_assert(BATCH_COMMANDS <= HOT_WRITES_MAX, "a shift can take a whole burst
 
 /* ---- which clients need a shift ---- */
 
-static unsigned item_place(const struct ks *ks, const struct batch_item *item)
+static unsigned item_place(const struct ks *ks, const struct command_hint *item)
 {
-    const struct ks_lookup *lookup = &item->hint.first;
-    if (!command_hint_has_key(&item->hint) && item->hint.several_count > 0)
-        lookup = item->hint.several;
+    const struct ks_lookup *lookup = &item->first;
+    if (!command_hint_has_key(item) && item->several_count > 0)
+        lookup = item->several;
     if (lookup->use != LOOKUP_WRITE)
         return HOT_NO_PLACE;
     return ks_hot_place(ks, lookup->key.slot);
 }
 
 /* Returns the place of the shift that a client's items need, or HOT_NO_PLACE. */
-static unsigned client_place(const struct ks *ks, const struct batch_item *items, uint32_t count)
+static unsigned client_place(const struct ks *ks, const struct command_hint *items, uint32_t count)
 {
     uint32_t writes[HOT_PLACES + 1] = {0};
     for (uint32_t i = 0; i < count; i++) {
@@ -55,7 +55,7 @@ static void items_sort(const struct ks *ks, struct batch *b, uint32_t counts[HOT
     }
     if (sorted)
         return;
-    struct batch_item items[BATCH_COMMANDS];
+    struct command_hint items[BATCH_COMMANDS];
     uint32_t next[HOT_PLACES + 1] = {0};
     memcpy(items, b->items, b->item_count * sizeof(*items));
     for (unsigned place = 0; place < HOT_PLACES; place++)
@@ -81,20 +81,20 @@ static bool shift_begins(struct ks *ks, unsigned place)
 static uint32_t shift_execute(struct lcore *l, struct hot_writes *hot, uint32_t first)
 {
     struct batch *b = l->batch;
-    struct batch_item *items = &b->items[first];
+    struct command_hint *items = &b->items[first];
     uint32_t executed = 0;
     for (uint32_t from = 0, to; from < hot->count; from = to) {
-        bool may_run = !b->late && !items[from].input->held;
+        bool may_run = !b->late && !batch_input_of(b, &items[from])->held;
         to = from + (may_run ? hot_writes_run(hot, from, b->until_tsc) : 0);
         executed += to - from;
         for (uint32_t i = from; i < to; i++)
-            items[i].input->served = true;
+            batch_input_of(b, &items[i])->served = true;
         if (to == from) {
             for (to++; to < hot->count && !hot->commands[to].is_short;)
                 to++;
             executed += batch_execute_range(l, first + from, first + to);
         }
-        b->other = items[to - 1].hint.session; /* it may have run a command in this burst */
+        b->other = items[to - 1].session; /* it may have run a command in this burst */
         b->late |= l->worker.tsc > b->until_tsc;
     }
     return executed;
@@ -103,13 +103,14 @@ static uint32_t shift_execute(struct lcore *l, struct hot_writes *hot, uint32_t 
 /* SESSION_READABLE keeps a waiting client out of the ready queue, and from being freed. */
 static void clients_wait(struct batch *b, unsigned place, uint32_t from, uint32_t to)
 {
-    for (struct batch_item *item = &b->items[from]; item < &b->items[to]; item++) {
-        struct session *s = item->hint.session;
-        if (item->input->held || s->flags & (SESSION_CLOSING | SESSION_CLOSE_AFTER_REPLY))
+    for (struct command_hint *item = &b->items[from]; item < &b->items[to]; item++) {
+        struct batch_input *in = batch_input_of(b, item);
+        struct session *s = item->session;
+        if (in->held || s->flags & (SESSION_CLOSING | SESSION_CLOSE_AFTER_REPLY))
             continue;
-        batch_hold(item->input, item->start);
+        batch_hold(in, item->offset);
         /* Waiting clients have priority, which one that has had its turn must not keep. */
-        if (b->resumed != HOT_NO_PLACE && item->input->served)
+        if (b->resumed != HOT_NO_PLACE && in->served)
             continue;
         if (!(s->flags & SESSION_READABLE))
             session_queue_put(&b->waiting[place], s);
@@ -130,13 +131,12 @@ static uint32_t place_execute(struct lcore *l, unsigned place, uint32_t from, ui
     w->tsc = 0; /* no command is charged for the wait */
     bool is_near = is_next && ks_shift_is_near(w->ks, place, clock_tsc());
     if (is_near)
-        hot_writes_prepare(&hot, ks_hot_slot(w->ks, place), &b->items[from].hint, to - from,
-                           sizeof(b->items[0]));
+        hot_writes_prepare(&hot, ks_hot_slot(w->ks, place), &b->items[from], to - from);
     if (!is_near || !shift_begins(w->ks, place)) {
         clients_wait(b, place, from, to);
         return 0;
     }
-    hot_writes_prefetch(&hot, sizeof(b->items[0]));
+    hot_writes_prefetch(&hot);
     uint32_t executed = shift_execute(l, &hot, from);
     ks_shift_end(w->ks, place, clock_tsc());
     return executed;

@@ -8,7 +8,7 @@ static hot_noinline void batch_parse_triples(struct batch *b, struct batch_input
 {
     const struct short_pair pair = short_pair_of(head, 3);
     const uint8_t *at = in->data.data + in->parsed, *end = in->data.data + in->data.len;
-    struct batch_item *item = b->items + b->item_count;
+    struct command_hint *item = b->items + b->item_count;
     struct slice *argv = b->slices + b->slice_count;
     uint32_t capacity = b->ahead - b->item_count, slices = (BATCH_SLICES - b->slice_count) / 3,
              n = 0;
@@ -36,7 +36,7 @@ static inline void batch_parse_pairs(struct batch *b, struct batch_input *in,
 {
     const struct short_pair pair = short_pair_of(head, 2);
     const uint8_t *data = in->data.data;
-    struct batch_item *item = b->items + b->item_count, *items_end = b->items + b->ahead;
+    struct command_hint *item = b->items + b->item_count, *items_end = b->items + b->ahead;
     struct slice *argv = b->slices + b->slice_count;
     size_t parsed = in->parsed, left = in->data.len - parsed;
     bool again = head->last;
@@ -61,7 +61,7 @@ static void batch_parse_any(struct batch *b, struct batch_input *in)
 {
     const struct slice data = in->data;
     struct short_head *head = &b->heads[b->head];
-    struct batch_item *item = b->items + b->item_count, *items_end = b->items + b->ahead;
+    struct command_hint *item = b->items + b->item_count, *items_end = b->items + b->ahead;
     struct slice *argv = b->slices + b->slice_count, *slices_end = b->slices + BATCH_SLICES_FULL;
     size_t parsed = in->parsed;
     uint32_t argc;

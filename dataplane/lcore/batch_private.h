@@ -14,6 +14,7 @@ struct batch_input {
     struct session *session;
     struct slice data; /* from session_input_begin() */
     size_t parsed;     /* bytes of data already parsed */
+    uint8_t index;     /* in batch.inputs */
     bool held;    /* parked, paused or out of time: its remaining commands will be parsed again */
     bool starved; /* parsed to the end, or to an incomplete command */
     bool served;  /* a command was executed */
@@ -22,14 +23,9 @@ struct batch_input {
     char error[64];
 };
 
-struct batch_item {
-    struct batch_input *input;
-    size_t start; /* offset of the command in its input */
-    struct command_hint hint;
-};
-
 struct batch {
-    struct batch_item items[BATCH_COMMANDS];
+    /* The offset of an item is that of its first byte, and its input indexes `inputs`. */
+    struct command_hint items[BATCH_COMMANDS];
     struct slice slices[BATCH_SLICES];
     struct batch_input inputs[BATCH_SESSIONS];
     struct short_head heads[2]; /* [0]: requests with one argument, such as GET; [1]: all others */
@@ -53,15 +49,20 @@ struct batch {
 };
 
 /* again: as in struct command_hint. */
-static inline void batch_item_set(struct batch_item *item, struct batch_input *in, size_t start,
-                                  const struct slice *argv, uint32_t argc, bool again)
+static inline void batch_item_set(struct command_hint *item, const struct batch_input *in,
+                                  size_t start, const struct slice *argv, uint32_t argc, bool again)
 {
-    item->input = in;
-    item->start = start;
-    item->hint.session = in->session;
-    item->hint.argv = argv;
-    item->hint.argc = argc;
-    item->hint.again = again;
+    item->input = in->index;
+    item->offset = start;
+    item->session = in->session;
+    item->argv = argv;
+    item->argc = argc;
+    item->again = again;
+}
+
+static inline struct batch_input *batch_input_of(struct batch *b, const struct command_hint *item)
+{
+    return &b->inputs[item->input];
 }
 
 static inline bool batch_is_full(const struct batch *b)

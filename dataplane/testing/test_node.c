@@ -96,8 +96,8 @@ static enum admin_outcome serve_admin(struct admin_server *server, struct admin_
     char err[USERS_ERROR_SIZE];
     CHECK(request->kind == ADMIN_USER_SET || request->kind == ADMIN_USERS_DELETE);
     if (request->kind == ADMIN_USERS_DELETE)
-        request->text_len = (size_t)asprintf(
-            &request->text, ":%u\r\n", users_remove(request->words, request->word_count));
+        request->text_len = (size_t)asprintf(&request->text, ":%u\r\n",
+                                             users_remove(request->words, request->word_count));
     else if (!users_change(request->words[0], request->words + 1, request->word_count - 1, false,
                            err))
         snprintf(request->error, sizeof(request->error), "ERR %.500s", err);
@@ -224,7 +224,7 @@ static uint32_t ahead_run(struct session *s, struct ahead *a)
     uint32_t done = 0;
     if (a->count == 0)
         return 0;
-    command_prefetch(a->hints, a->count, sizeof(a->hints[0]));
+    command_prefetch(a->hints, a->count);
     command_burst_begin(s->worker);
     while (done < a->count && may_run(s)) {
         burst_execute(&a->hints[done]);

@@ -21,7 +21,6 @@
 #define KEYS (BURST * 300)
 
 struct request {
-    struct command_hint hint;
     struct slice argv[3];
     char key[8];
 };
@@ -36,6 +35,7 @@ struct writer {
 static void burst_write(const struct writer *wr, unsigned first_key)
 {
     struct request r[BURST] = {0};
+    struct command_hint hints[BURST];
     struct session *s = wr->client->stream->stream.user;
     for (unsigned i = 0; i < BURST; i++) {
         /* The lcores go in opposite directions, so that each is the last on some keys. */
@@ -43,14 +43,14 @@ static void burst_write(const struct writer *wr, unsigned first_key)
         r[i].argv[0] = slice_str("SET");
         r[i].argv[1] = slice_str(r[i].key);
         r[i].argv[2] = slice_str(wr->lcore ? "b" : "a");
-        r[i].hint = (struct command_hint){.session = s, .argv = r[i].argv, .argc = 3, .again = i};
+        hints[i] = (struct command_hint){.session = s, .argv = r[i].argv, .argc = 3, .again = i};
     }
-    command_prefetch(&r[0].hint, BURST, sizeof(*r));
+    command_prefetch(hints, BURST);
     command_burst_begin(s->worker);
     for (uint32_t i = 0, served; i<BURST; i += served> 0 ? served : 1) {
-        served = burst_serves(&r[i].hint, BURST - i, sizeof(*r));
+        served = burst_serves(&hints[i], BURST - i);
         if (served == 0)
-            command_execute(s, r[i].argv, 3, &r[i].hint);
+            command_execute(s, r[i].argv, 3, &hints[i]);
     }
     command_burst_end(s->worker);
     session_flush(s);

@@ -123,7 +123,7 @@ static void a_key_hashed_before_is_no_longer_used(void **state)
         test_lcore_run(node, 0);
     test_lcore_run(node, 1);
     push(reads, "GET k\r\n");
-    command_prefetch(&hint, 1, sizeof(hint));
+    command_prefetch(&hint, 1);
     for (unsigned i = 0; i < 100; i++)
         test_lcore_run(node, 0);
     command_execute(s, get, 2, &hint);

@@ -189,11 +189,11 @@ static void burst_run(struct apply_lcore *a, uint64_t until_tsc)
     struct worker *w = a->session.worker;
     const struct command_hint *hints = a->hints;
     uint32_t count = burst_parse(a), done = 0;
-    command_prefetch(a->hints, count, sizeof(*hints));
+    command_prefetch(a->hints, count);
     command_burst_begin(w);
     w->ks->applying = true;
     do {
-        uint32_t sets = burst_applies_sets(&hints[done], count - done, sizeof(*hints));
+        uint32_t sets = burst_applies_sets(&hints[done], count - done);
         if (sets == 0 && done + KS_VALUES_AHEAD < count)
             command_prefetch_again(w->ks, &hints[done + KS_VALUES_AHEAD]);
         if (sets == 0)

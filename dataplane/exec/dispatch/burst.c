@@ -200,7 +200,7 @@ static bool applies_set_until(const struct command_hint *hint)
     return true;
 }
 
-uint32_t burst_applies_sets(const struct command_hint *hint, uint32_t count, size_t stride)
+uint32_t burst_applies_sets(const struct command_hint *hint, uint32_t count)
 {
     const struct session *s = hint->session;
     struct burst *b = &s->worker->exec->burst;
@@ -208,8 +208,7 @@ uint32_t burst_applies_sets(const struct command_hint *hint, uint32_t count, siz
         (hint->argc != 3 && hint->argc != 5) || hint->argv[2].len > KS_REPLACE_VALUE_MAX ||
         hint->database != s->database || (b->writer != s && !applied_sets_begin(hint)))
         return 0;
-    return hint->argc == 5 ? applies_set_until(hint)
-                           : burst_run_sets(b, hint, count, stride, b->logs);
+    return hint->argc == 5 ? applies_set_until(hint) : burst_run_sets(b, hint, count, b->logs);
 }
 
 bool burst_log_begin(struct session *s)
@@ -257,14 +256,14 @@ bool burst_permits(const struct command_hint *hint)
            any_selector_permits(hint);
 }
 
-uint32_t burst_permitted_gets(const struct command_hint *hint, uint32_t count, size_t stride)
+uint32_t burst_permitted_gets(const struct command_hint *hint, uint32_t count)
 {
     enum { AHEAD_MAX = 32 }; /* the checks are wasted if an earlier GET leaves the fast path */
     const struct session *s = hint->session;
     const struct rules_fast *rules = permit_fast_rules(s);
     unsigned command = hint->command->id, permitted = 1;
     for (; rules && permitted < count && permitted < AHEAD_MAX; permitted++) {
-        hint = (const struct command_hint *)(const void *)((const char *)hint + stride);
+        hint++;
         if (hint->session != s || !hint->is_get || !hint->first.seen ||
             !rules_fast_allow(rules, command, hint->first.key.name, RULES_READ))
             break;
@@ -273,14 +272,14 @@ uint32_t burst_permitted_gets(const struct command_hint *hint, uint32_t count, s
 }
 
 /* As burst_permitted_gets(), for SETs without options. */
-static uint32_t permitted_sets(const struct command_hint *hint, uint32_t count, size_t stride)
+static uint32_t permitted_sets(const struct command_hint *hint, uint32_t count)
 {
     enum { AHEAD_MAX = 32 }; /* as for GETs */
     const struct session *s = hint->session;
     const struct rules_fast *rules = permit_fast_rules(s);
     unsigned command = hint->command->id, permitted = 1;
     for (; rules && permitted < count && permitted < AHEAD_MAX; permitted++) {
-        hint = (const struct command_hint *)(const void *)((const char *)hint + stride);
+        hint++;
         if (hint->session != s || !hint->again || !hint->first.seen ||
             !rules_fast_allow(rules, command, hint->first.key.name, RULES_READ | RULES_WRITE))
             break;
@@ -288,17 +287,15 @@ static uint32_t permitted_sets(const struct command_hint *hint, uint32_t count, 
     return permitted;
 }
 
-hot_noinline uint32_t burst_run_checked_sets(const struct command_hint *hint, uint32_t count,
-                                             size_t stride)
+hot_noinline uint32_t burst_run_checked_sets(const struct command_hint *hint, uint32_t count)
 {
     struct burst *b = &hint->session->worker->exec->burst;
     if (b->writer != hint->session)
-        count = permitted_sets(hint, count, stride);
-    return burst_run_sets(b, hint, count, stride, b->logs);
+        count = permitted_sets(hint, count);
+    return burst_run_sets(b, hint, count, b->logs);
 }
 
-hot_noinline void burst_prefetch_large(const struct command_hint *hint, uint32_t count,
-                                       size_t stride)
+hot_noinline void burst_prefetch_large(const struct command_hint *hint, uint32_t count)
 {
     struct burst *b = &hint->session->worker->exec->burst;
     if (b->large_prefetched || !entry_big(hint->first.seen))
@@ -306,7 +303,7 @@ hot_noinline void burst_prefetch_large(const struct command_hint *hint, uint32_t
     b->large_prefetched = true;
     for (unsigned level = 0; level < BIGSTR_PREFETCH_LEVELS; level++) {
         for (uint32_t i = 0; i < count; i++) {
-            const struct command_hint *next = (const void *)((const char *)hint + i * stride);
+            const struct command_hint *next = &hint[i];
             const struct bigstr *big =
                 next->is_get && next->first.seen ? entry_big(next->first.seen) : NULL;
             if (big)
@@ -317,12 +314,11 @@ hot_noinline void burst_prefetch_large(const struct command_hint *hint, uint32_t
 
 /* Like ks_lookup_refresh(), while a bundle of the log is open. An entry that the prefetch has
  * already found is older than that bundle, so only the others can reveal a newer change. */
-static hot_noinline uint32_t refresh_in_bundle(struct command_hint *hint, uint32_t count,
-                                               size_t stride)
+static hot_noinline uint32_t refresh_in_bundle(struct command_hint *hint, uint32_t count)
 {
     struct worker *w = hint->session->worker;
     uint32_t found = 0;
-    for (; found < count; found++, hint = (void *)((char *)hint + stride)) {
+    for (; found < count; found++, hint++) {
         const struct entry *before = hint->first.seen;
         if (ks_lookup_refresh(w->ks, &hint->first, 1, 0) == 0)
             break;
@@ -332,18 +328,18 @@ static hot_noinline uint32_t refresh_in_bundle(struct command_hint *hint, uint32
     return found;
 }
 
-uint32_t burst_refresh_lookups(struct command_hint *hint, uint32_t count, size_t stride)
+uint32_t burst_refresh_lookups(struct command_hint *hint, uint32_t count)
 {
     const struct session *s = hint->session;
     const struct command_hint *next = hint;
     uint32_t gets = 0;
     do
-        next = (const struct command_hint *)(const void *)((const char *)next + stride);
+        next++;
     while (++gets < count && next->session == s && next->is_get && next->first.seen);
     if (likely_true(hint->database == s->database))
         return likely_false(repl_follows_reads(s->worker))
-                   ? refresh_in_bundle(hint, gets, stride)
-                   : ks_lookup_refresh(s->worker->ks, &hint->first, gets, stride);
+                   ? refresh_in_bundle(hint, gets)
+                   : ks_lookup_refresh(s->worker->ks, &hint->first, gets, sizeof(*hint));
     hint->first.seen = NULL; /* a SELECT has run since the prefetch */
     return 1;
 }

@@ -6,8 +6,7 @@
  * same fast command are timed as a group, and each is charged an equal share. Any other command is
  * timed individually.
  *
- * Functions that take hint, count and stride work on an array of count hints that are stride bytes
- * apart.
+ * Functions that take hint and count work on an array of count hints.
  *
  * Owner: the lcore. */
 #pragma once
@@ -63,7 +62,7 @@ bool burst_admits_writes(struct worker *w, uint16_t slot);
 bool burst_permits(const struct command_hint *hint);
 /* For a restricted user that may run the GET at hint: returns how many of the client's consecutive
  * GETs it may run, that one included. */
-uint32_t burst_permitted_gets(const struct command_hint *hint, uint32_t count, size_t stride);
+uint32_t burst_permitted_gets(const struct command_hint *hint, uint32_t count);
 /* A sentinel for burst.reader and burst.writer: the node's state has been checked, but the client
  * has a restricted user, so permissions are checked for every key. */
 extern const struct session burst_each_time;
@@ -101,14 +100,6 @@ static inline bool burst_has_view(const struct burst *b, const struct command_hi
     return !b->view || cluster_view_entry(b->view, hint->first.key.slot) == b->owner;
 }
 
-/* Returns the lookup of the command n places after hint. */
-static inline const struct ks_lookup *burst_lookup_after(const struct command_hint *hint,
-                                                         uint32_t n, size_t stride)
-{
-    const void *later = (const char *)hint + n * stride;
-    return &((const struct command_hint *)later)->first;
-}
-
 /* Called when the burst moves on to a client that has run no command since the prefetch. Its GETs
  * may use the prefetched entries and so miss writes that other clients have made since. This is
  * linearizable: the GETs arrived before those writes were acknowledged. They must miss all of
@@ -121,17 +112,17 @@ static inline void burst_switch_client(struct worker *w)
 /* Repeats the lookup for this GET and the client's consecutive GETs after it, because the client
  * has run other commands since the prefetch. Stops at the first key that is not found. Returns the
  * number of keys found, or 1 with no entry if the client has changed its database. */
-uint32_t burst_refresh_lookups(struct command_hint *hint, uint32_t count, size_t stride);
+uint32_t burst_refresh_lookups(struct command_hint *hint, uint32_t count);
 
 /* If this GET has found a string that is too large for its entry, prefetches the chunks of all such
  * strings that the next count commands read, once per burst. Their entries may have been replaced
  * since the burst's prefetch, but are not freed before it ends. */
-void burst_prefetch_large(const struct command_hint *hint, uint32_t count, size_t stride);
+void burst_prefetch_large(const struct command_hint *hint, uint32_t count);
 
 /* Replies to a GET that burst_allows_fast_path() has accepted, and to the same client's consecutive
  * GETs after it. Returns the number of replies. */
 static inline uint32_t burst_reply_gets(struct burst *b, const struct command_hint *hint,
-                                        uint32_t count, size_t stride)
+                                        uint32_t count)
 {
     struct session *s = hint->session;
     struct ks *ks = s->worker->ks;
@@ -144,9 +135,9 @@ static inline uint32_t burst_reply_gets(struct burst *b, const struct command_hi
         if (likely_false(!value.data))
             break;
         if (likely_false(value.len > KS_VALUE_PREFETCHED) && done + KS_VALUES_AHEAD < count)
-            ks_prefetch_value(burst_lookup_after(hint, KS_VALUES_AHEAD, stride)->seen);
+            ks_prefetch_value(hint[KS_VALUES_AHEAD].first.seen);
         last = hint;
-        hint = (const struct command_hint *)(const void *)((const char *)hint + stride);
+        hint++;
         more = ++done < count && hint->session == s && hint->is_get && hint->first.seen &&
                burst_has_view(b, hint);
         if (!replies.reply) {
@@ -176,7 +167,7 @@ static inline uint32_t burst_reply_gets(struct burst *b, const struct command_hi
  * The values come from the entries found by the burst's prefetch. As long as the client has run
  * only such GETs since then, they take effect in request order at the time of the prefetch, which
  * the client cannot distinguish from reading now. */
-static hot_inline uint32_t burst_gets(struct command_hint *hint, uint32_t count, size_t stride)
+static hot_inline uint32_t burst_gets(struct command_hint *hint, uint32_t count)
 {
     struct session *s = hint->session;
     struct burst *b = &s->worker->exec->burst;
@@ -184,19 +175,19 @@ static hot_inline uint32_t burst_gets(struct command_hint *hint, uint32_t count,
         return 0;
     if (likely_false(!b->fresh)) {
         if (KS_VALUES_AHEAD < count)
-            ks_prefetch_again(s->worker->ks, burst_lookup_after(hint, KS_VALUES_AHEAD, stride));
+            ks_prefetch_again(s->worker->ks, &hint[KS_VALUES_AHEAD].first);
         /* Refresh a whole run only after GETs and SETs. After another command, more commands of
          * other kinds are likely to follow. */
-        count = burst_refresh_lookups(hint, b->reader == s || b->writer == s ? count : 1, stride);
+        count = burst_refresh_lookups(hint, b->reader == s || b->writer == s ? count : 1);
     }
     if (likely_false(!hint->first.seen || (b->reader != s && !burst_allows_gets(b, hint)) ||
                      !burst_has_view(b, hint)))
         return 0;
     if (likely_false(b->reader != s))
-        count = burst_permitted_gets(hint, count, stride);
-    uint32_t done = burst_reply_gets(b, hint, count, stride);
+        count = burst_permitted_gets(hint, count);
+    uint32_t done = burst_reply_gets(b, hint, count);
     if (likely_false(done == 0) && b->fresh)
-        burst_prefetch_large(hint, count, stride);
+        burst_prefetch_large(hint, count);
     return done;
 }
 
@@ -219,7 +210,7 @@ static inline bool burst_replaces(const struct burst *b, const struct command_hi
 
 /* Runs up to count admitted SETs. `logs` is a parameter so that the usual caller has a constant. */
 static inline uint32_t burst_run_sets(struct burst *b, const struct command_hint *hint,
-                                      uint32_t count, size_t stride, bool logs)
+                                      uint32_t count, bool logs)
 {
     struct session *s = hint->session;
     const struct worker *w = s->worker;
@@ -231,8 +222,8 @@ static inline uint32_t burst_run_sets(struct burst *b, const struct command_hint
            burst_replaces(b, next, logs)) {
         last = next;
         if (done + KS_REPLACES_AHEAD < count)
-            ks_prefetch_again(w->ks, burst_lookup_after(next, KS_REPLACES_AHEAD, stride));
-        next = (const struct command_hint *)(const void *)((const char *)next + stride);
+            ks_prefetch_again(w->ks, &next[KS_REPLACES_AHEAD].first);
+        next++;
         if (++done == count || next->session != s || !next->again)
             break;
     }
@@ -253,12 +244,12 @@ static inline uint32_t burst_run_sets(struct burst *b, const struct command_hint
 }
 
 /* burst_run_sets() for a restricted user, or with the replication log. */
-uint32_t burst_run_checked_sets(const struct command_hint *hint, uint32_t count, size_t stride);
+uint32_t burst_run_checked_sets(const struct command_hint *hint, uint32_t count);
 
 /* The SET fast path, for a short string that replaces another. Runs this SET and the client's
  * consecutive SETs after it. Returns their number; if it is 0, the caller uses
  * command_execute(). */
-static inline uint32_t burst_sets(struct command_hint *hint, uint32_t count, size_t stride)
+static inline uint32_t burst_sets(struct command_hint *hint, uint32_t count)
 {
     struct session *s = hint->session;
     struct burst *b = &s->worker->exec->burst;
@@ -272,20 +263,20 @@ static inline uint32_t burst_sets(struct command_hint *hint, uint32_t count, siz
     if (likely_false(hint->argc == 5))
         return burst_sets_with_ttl(hint);
     if (likely_false(b->logs || b->writer != s))
-        return burst_run_checked_sets(hint, count, stride);
-    return burst_run_sets(b, hint, count, stride, false);
+        return burst_run_checked_sets(hint, count);
+    return burst_run_sets(b, hint, count, false);
 }
 
 /* As burst_sets(), for a session that applies a replication stream, outside a transaction. The
  * caller has checked that no pause applies. */
-uint32_t burst_applies_sets(const struct command_hint *hint, uint32_t count, size_t stride);
+uint32_t burst_applies_sets(const struct command_hint *hint, uint32_t count);
 
 /* Tries the GET and SET fast paths. Returns the number of commands executed, starting at hint. They
  * all belong to one client and have changed nothing except their keys. */
-static inline uint32_t burst_serves(struct command_hint *hint, uint32_t count, size_t stride)
+static inline uint32_t burst_serves(struct command_hint *hint, uint32_t count)
 {
-    uint32_t done = burst_gets(hint, count, stride);
-    return likely_true(done > 0) ? done : burst_sets(hint, count, stride);
+    uint32_t done = burst_gets(hint, count);
+    return likely_true(done > 0) ? done : burst_sets(hint, count);
 }
 
 /* ---- timing groups ---- */

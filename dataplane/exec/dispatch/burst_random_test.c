@@ -140,72 +140,68 @@ static const char *const options[][2] = {{"notify-keyspace-events", "KEA"},
                                          {"min-replicas-to-write", "1"},
                                          {"min-replicas-to-write", "0"}};
 
-struct request {
-    struct slice argv[WORDS];
-    struct command_hint hint;
-};
+static struct slice words[TOGETHER][WORDS];
 
 static const char *hot_key; /* writes to its slot form runs; NULL: none do */
 static unsigned hot_writes_joined;
 
-static void words_split(struct request *r, const char *line)
+static void words_split(struct command_hint *r, struct slice *argv, const char *line)
 {
     uint32_t argc = 0;
     while (*line != '\0') {
         size_t len = strcspn(line, " ");
-        r->argv[argc++] = slice_from((const uint8_t *)line, len);
+        argv[argc++] = slice_from((const uint8_t *)line, len);
         line += len + (line[len] == ' ');
     }
-    r->hint = (struct command_hint){.argv = r->argv, .argc = argc};
+    *r = (struct command_hint){.argv = argv, .argc = argc};
 }
 
 /* Most requests repeat the previous one, from a random client. */
-static void requests_make(struct rng *rng, struct test_client **clients, struct request *requests)
+static void requests_make(struct rng *rng, struct test_client **clients,
+                          struct command_hint *requests)
 {
     const char *line = quick[0];
     for (unsigned i = 0; i < TOGETHER; i++) {
         uint64_t dice = rng_below(rng, 10);
         if (dice < 3)
             line = quick[rng_below(rng, count_of(quick))];
-        words_split(&requests[i], dice == 9 ? others[rng_below(rng, count_of(others))] : line);
-        requests[i].hint.session = clients[rng_below(rng, CLIENTS)]->stream->stream.user;
+        words_split(&requests[i], words[i],
+                    dice == 9 ? others[rng_below(rng, count_of(others))] : line);
+        requests[i].session = clients[rng_below(rng, CLIENTS)]->stream->stream.user;
     }
 }
 
 /* As in lcore/batch.c: runs the request and any that a fast path serves with it. Returns their
  * number. Unless together is set, the request runs alone and without its prefetched keys. */
-static uint32_t requests_run(struct request *first, uint32_t count, bool together)
+static uint32_t requests_run(struct command_hint *first, uint32_t count, bool together)
 {
-    uint32_t served = together ? burst_serves(&first->hint, count, sizeof(*first)) : 0;
+    uint32_t served = together ? burst_serves(first, count) : 0;
     if (served > 0)
         return served;
-    command_execute(first->hint.session, first->hint.argv, first->hint.argc,
-                    together ? &first->hint : NULL);
+    command_execute(first->session, first->argv, first->argc, together ? first : NULL);
     return 1;
 }
 
-static void burst_run(struct worker *w, struct request *requests, bool together)
+static void burst_run(struct worker *w, struct command_hint *requests, bool together)
 {
     const uint32_t over = SESSION_CLOSING | SESSION_CLOSE_AFTER_REPLY;
     const uint32_t waits = SESSION_PARKED;
     for (unsigned i = 1; together && i < TOGETHER; i++)
-        requests[i].hint.again =
-            requests[i].hint.argc == requests[i - 1].hint.argc &&
-            slice_equal(requests[i].hint.argv[0], requests[i - 1].hint.argv[0]);
-    command_prefetch(&requests[0].hint, TOGETHER, sizeof(requests[0]));
+        requests[i].again = requests[i].argc == requests[i - 1].argc &&
+                            slice_equal(requests[i].argv[0], requests[i - 1].argv[0]);
+    command_prefetch(requests, TOGETHER);
     struct hot_writes hot;
     bool is_hot = together && hot_key != NULL;
     if (together)
         command_burst_begin(w);
     if (is_hot)
-        hot_writes_prepare(&hot, key_slot(slice_str(hot_key)), &requests[0].hint, TOGETHER,
-                           sizeof(requests[0]));
+        hot_writes_prepare(&hot, key_slot(slice_str(hot_key)), requests, TOGETHER);
     for (uint32_t i = 0; i < TOGETHER;) {
         uint32_t joined = is_hot ? hot_writes_run(&hot, i, UINT64_MAX) : 0;
         hot_writes_joined += joined;
         if (joined > 0)
             i += joined;
-        else if (requests[i].hint.session->flags & (over | waits))
+        else if (requests[i].session->flags & (over | waits))
             i++;
         else
             i += requests_run(&requests[i], TOGETHER - i, together);
@@ -213,7 +209,7 @@ static void burst_run(struct worker *w, struct request *requests, bool together)
     if (together)
         command_burst_end(w);
     for (unsigned i = 0; i < TOGETHER; i++)
-        session_flush(requests[i].hint.session);
+        session_flush(requests[i].session);
 }
 
 /* Publishes a view in which the keys' slots may be remote, migrating or importing. Sometimes the
@@ -296,7 +292,7 @@ static struct text run_all(uint64_t seed, enum node_kind kind, bool together)
     bool in_cluster = kind == IN_CLUSTER;
     struct cluster_shared cluster = {};
     struct test_client *clients[CLIENTS];
-    struct request requests[TOGETHER];
+    struct command_hint requests[TOGETHER];
     struct text transcript = {0};
     struct rng rng;
     struct test_node *node = test_node_new(1);

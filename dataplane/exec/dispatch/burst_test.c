@@ -40,7 +40,7 @@ static void run_by(struct test_client *sender, const char *name, const char *key
     struct worker *w = test_worker(node, 0);
     uint64_t started = w->tsc;
     struct command_hint hint = {.session = sender->stream->stream.user, .argv = argv, .argc = 2};
-    command_prefetch(&hint, 1, sizeof(hint));
+    command_prefetch(&hint, 1);
     w->tsc = w->exec->burst.count > 0 ? started : 0;
     burst_execute(&hint);
 }
@@ -125,7 +125,7 @@ static void run_set_with_ttl(const char *value, const char *seconds)
     struct worker *w = test_worker(node, 0);
     uint64_t started = w->tsc;
     struct command_hint hint = {.session = client->stream->stream.user, .argv = argv, .argc = argc};
-    command_prefetch(&hint, 1, sizeof(hint));
+    command_prefetch(&hint, 1);
     w->tsc = w->exec->burst.count > 0 ? started : 0;
     burst_execute(&hint);
     used = (used + argc) % (count_of(slices) - 5);
@@ -376,7 +376,7 @@ static void later_reads_see_nothing_older(void **state)
                                    {.session = s, .argv = second, .argc = 2}};
     TEST_SAYS(writes, "SET second old\r\n", "+OK\r\n");
     TEST_SAYS(reads, "GET second\r\n", "$3\r\nold\r\n");
-    command_prefetch(hints, 2, sizeof(hints[0]));
+    command_prefetch(hints, 2);
     /* No quiescent state here, because a burst never contains one. */
     command_execute(writes->stream->stream.user, set_second, 3, NULL);
     command_execute(writes->stream->stream.user, set_first, 3, NULL);
@@ -408,7 +408,7 @@ static void an_edit_in_place_shows_the_writes_before_it(void **state)
         struct command_hint hints[] = {{.session = s, .argv = get_edited, .argc = 2},
                                        {.session = s, .argv = get, .argc = 2}};
         TEST_SAYS(client, "SET k old\r\n", "+OK\r\n");
-        command_prefetch(hints, 2, sizeof(hints[0]));
+        command_prefetch(hints, 2);
         command_burst_begin(s->worker);
         command_execute(writes->stream->stream.user, set, 3, NULL);
         command_execute(writes->stream->stream.user, edits[i], 3 + i, NULL);
@@ -448,10 +448,10 @@ static void repeated_keys_get_their_own_lookups(void **state)
                                              .argc = 2,
                                              .again = i % 2 == 1};
         }
-        command_prefetch(hints, COUNT, sizeof(hints[0]));
+        command_prefetch(hints, COUNT);
         for (size_t i = 0; i < COUNT; i++) {
             struct command_hint alone = {.session = hints[i].session, .argv = argv[i], .argc = 2};
-            command_prefetch(&alone, 1, sizeof(alone));
+            command_prefetch(&alone, 1);
             assert_int_equal(hints[i].first.use, alone.first.use);
             assert_ptr_equal(hints[i].first.seen, alone.first.seen);
             if (!command_hint_has_key(&alone))

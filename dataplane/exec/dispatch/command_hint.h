@@ -11,6 +11,7 @@ struct command_hint {
     /* Input. */
     struct session *session;
     const struct slice *argv;
+    size_t offset; /* only for the caller: the command's place in its input */
     uint32_t argc;
     bool again; /* known to have the same name and argc as the previous command */
     /* Output. */
@@ -23,6 +24,7 @@ struct command_hint {
     const struct ks_lookup *several;
     uint32_t several_count;
     bool repeats_key; /* its one key is that of the previous command; not valid for a GET */
+    uint8_t input;    /* only for the caller: which of its inputs has the command */
 };
 
 static inline bool command_hint_has_key(const struct command_hint *hint)

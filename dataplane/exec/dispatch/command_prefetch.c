@@ -154,16 +154,11 @@ static bool may_have_objects(const struct command_hint *hint)
     return hint->command && hint->command->acl & ACL_AGGREGATES;
 }
 
-static inline struct command_hint *hint_at(struct command_hint *first, uint32_t i, size_t stride)
-{
-    return (struct command_hint *)(uintptr_t)((char *)first + i * stride);
-}
-
-static hot_noinline void objects_prefetch(struct command_hint *first, uint32_t count, size_t stride,
+static hot_noinline void objects_prefetch(struct command_hint *first, uint32_t count,
                                           void (*prefetch)(const struct entry *e))
 {
     for (uint32_t i = 0; i < count; i++) {
-        const struct command_hint *hint = hint_at(first, i, stride);
+        const struct command_hint *hint = &first[i];
         if (!may_have_objects(hint) || hint->repeats_key)
             continue;
         if (hint->first.seen)
@@ -177,11 +172,11 @@ static hot_noinline void objects_prefetch(struct command_hint *first, uint32_t c
 
 /* The cluster view's table of slot owners does not stay in the cache either. */
 static hot_noinline void owners_prefetch(struct cluster_shared *cluster, struct command_hint *first,
-                                         uint32_t count, size_t stride)
+                                         uint32_t count)
 {
     const struct cluster_view *view = cluster_view_get(cluster);
     for (uint32_t i = 0; view && i < count; i++) {
-        const struct command_hint *hint = hint_at(first, i, stride);
+        const struct command_hint *hint = &first[i];
         if (likely_true(command_hint_has_key(hint)))
             __builtin_prefetch(&view->slots[hint->first.key.slot % SLOTS]);
         else if (hint->several_count > 0)
@@ -203,13 +198,13 @@ static inline bool lookup_is_same(const struct command_hint *a, const struct com
 }
 
 /* Returns the set of repeats, and hides their keys from the prefetch until repeats_restore(). */
-static hot_noinline uint64_t repeats_hide(struct command_hint *first, uint32_t count, size_t stride)
+static hot_noinline uint64_t repeats_hide(struct command_hint *first, uint32_t count)
 {
     const struct command_hint *original = first;
     uint64_t repeats = 0;
     unsigned misses = 0;
     for (uint32_t i = 1; i < count && i < REPEATS_MAX && misses < REPEAT_MISSES_MAX; i++) {
-        struct command_hint *hint = hint_at(first, i, stride);
+        struct command_hint *hint = &first[i];
         if (lookup_is_same(original, hint)) {
             hint->first.use = LOOKUP_NONE;
             hint->repeats_key = true;
@@ -223,18 +218,18 @@ static hot_noinline uint64_t repeats_hide(struct command_hint *first, uint32_t c
     return repeats;
 }
 
-static void repeats_restore(struct command_hint *first, uint64_t repeats, size_t stride)
+static void repeats_restore(struct command_hint *first, uint64_t repeats)
 {
     for (; repeats != 0; repeats &= repeats - 1) {
         uint32_t i = (uint32_t)__builtin_ctzll(repeats);
-        struct ks_lookup *lookup = &hint_at(first, i, stride)->first;
+        struct ks_lookup *lookup = &first[i].first;
         struct slice name = lookup->key.name; /* stays in its own command's input */
-        *lookup = hint_at(first, i - 1, stride)->first;
+        *lookup = first[i - 1].first;
         lookup->key.name = name;
     }
 }
 
-void command_prefetch(struct command_hint *first, uint32_t count, size_t stride)
+void command_prefetch(struct command_hint *first, uint32_t count)
 {
     struct worker *w = first->session->worker;
     struct name_cache before[2] = {0}; /* [1]: commands with one argument; [0]: all others */
@@ -245,7 +240,7 @@ void command_prefetch(struct command_hint *first, uint32_t count, size_t stride)
     w->tsc = 0; /* a new burst: the first command starts its own clock */
     w->exec->burst.amid_batch = apply_pending(w) != 0;
     for (uint32_t i = 0; i < count; i++) {
-        struct command_hint *hint = hint_at(first, i, stride);
+        struct command_hint *hint = &first[i];
         if (get && hint->again) {
             hint_repeat_get(hint, get, w->ks->databases);
             continue;
@@ -263,8 +258,8 @@ void command_prefetch(struct command_hint *first, uint32_t count, size_t stride)
         only_fast_paths &= hint->command && hint->command->role == ROLE_SET;
         objects |= may_have_objects(hint);
     }
-    uint64_t repeats = only_fast_paths ? 0 : repeats_hide(first, count, stride);
-    ks_prefetch(w->ks, &first->first, count, stride);
+    uint64_t repeats = only_fast_paths ? 0 : repeats_hide(first, count);
+    ks_prefetch(w->ks, &first->first, count, sizeof(*first));
     if (only_gets)
         return;
     if (likely_false(pool.count > 0)) {
@@ -272,14 +267,14 @@ void command_prefetch(struct command_hint *first, uint32_t count, size_t stride)
         w->exec->lookups_changes = ks_own_changes(w->ks);
     }
     if (ks_cut_lives(w->ks))
-        ks_cut_prefetch(w->ks, &first->first, count, stride);
+        ks_cut_prefetch(w->ks, &first->first, count, sizeof(*first));
     if (w->node->cluster)
-        owners_prefetch(w->node->cluster, first, count, stride);
+        owners_prefetch(w->node->cluster, first, count);
     if (objects) {
-        objects_prefetch(first, count, stride, ks_prefetch_object);
-        objects_prefetch(first, count, stride, ks_prefetch_elements);
+        objects_prefetch(first, count, ks_prefetch_object);
+        objects_prefetch(first, count, ks_prefetch_elements);
     }
-    repeats_restore(first, repeats, stride);
+    repeats_restore(first, repeats);
     if (objects)
-        member_prefetch(first, count, stride);
+        member_prefetch(first, count);
 }

@@ -14,9 +14,9 @@
     (ACL_SET | ACL_SORTEDSET | ACL_LIST | ACL_HASH | ACL_GEO | ACL_STREAM | ACL_JSON | \
      ACL_SCRIPTING)
 
-/* Prefetches for count hints (at least one) that are stride bytes apart and belong to one lcore.
+/* Prefetches for an array of count hints (at least one) that belong to one lcore.
  * The objects and first elements of aggregates are prefetched too. */
-void command_prefetch(struct command_hint *first, uint32_t count, size_t stride);
+void command_prefetch(struct command_hint *first, uint32_t count);
 
 /* A string that replaces another one is mostly of a similar length. */
 #define COMMAND_PREFETCH_LONG_BYTES 256

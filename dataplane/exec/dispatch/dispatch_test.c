@@ -315,10 +315,10 @@ static void a_key_that_is_counted_is_hashed_ahead(void **state)
     struct session *s = client->stream->stream.user;
     struct slice eval[] = {slice_str("EVAL"), slice_str(SCRIPT), slice_str("1"), slice_str("k")};
     struct command_hint hint = {.session = s, .argv = eval, .argc = 3};
-    command_prefetch(&hint, 1, sizeof(hint));
+    command_prefetch(&hint, 1);
     assert_false(command_hint_has_key(&hint));
     hint.argc = 4;
-    command_prefetch(&hint, 1, sizeof(hint));
+    command_prefetch(&hint, 1);
     assert_true(command_hint_has_key(&hint) && slice_equal(hint.first.key.name, eval[3]));
     TEST_SAYS(client, "SET k old\r\nEVAL \"" SCRIPT "\" 1 k\r\nEVAL \"" SCRIPT "\" 1 k\r\n",
               "+OK\r\n$3\r\nold\r\n$3\r\nold\r\n");

@@ -54,18 +54,13 @@ static inline bool may_run(struct gate *g, struct session *s)
     return likely_true(!session_is_gated(s)) || held_may_run(g, s);
 }
 
-static const struct command_hint *hint_after(const struct command_hint *hint, size_t stride)
-{
-    return (const struct command_hint *)(const void *)((const char *)hint + stride);
-}
-
 /* Returns the length of the replies to count GETs of the fast path. The result is too small if a
  * key has expired since, so that more is held. */
-static size_t gets_reply_bytes(const struct command_hint *hint, uint32_t count, size_t stride)
+static size_t gets_reply_bytes(const struct command_hint *hint, uint32_t count)
 {
     const struct worker *w = hint->session->worker;
     size_t bytes = 0;
-    for (; count > 0 && !hint->session->reply.muted; count--, hint = hint_after(hint, stride)) {
+    for (; count > 0 && !hint->session->reply.muted; count--, hint++) {
         char digits[NUMBER_TEXT_SIZE];
         struct slice value = ks_prefetched_value(w->ks, &hint->first, w->exec->burst.clock);
         if (!value.data)
@@ -77,14 +72,14 @@ static size_t gets_reply_bytes(const struct command_hint *hint, uint32_t count, 
 
 /* The GETs before the first one with an uncommitted change need not wait for it. */
 static hot_noinline void gets_note(struct gate *g, const struct command_hint *hint, uint32_t count,
-                                   size_t stride, size_t from)
+                                   size_t from)
 {
     struct session *s = hint->session;
     const struct repl_log *l = s->worker->repl->log;
     uint64_t dependency = 0;
     uint32_t committed = 0;
     const struct command_hint *get = hint;
-    for (uint32_t i = 0; i < count; i++, get = hint_after(get, stride)) {
+    for (uint32_t i = 0; i < count; i++, get++) {
         uint64_t own = repl_depends_on_slot(l, get->first.key.slot);
         dependency = own > dependency ? own : dependency;
         committed += dependency < g->pending_from;
@@ -92,24 +87,24 @@ static hot_noinline void gets_note(struct gate *g, const struct command_hint *hi
     /* A queue that has run out of memory lacks some of their bytes. */
     if (committed > 0 && committed < count && !s->reply.out->failed) {
         run_note(g, s, from, 0);
-        from += gets_reply_bytes(hint, committed, stride);
+        from += gets_reply_bytes(hint, committed);
     }
     run_note(g, s, from, dependency);
 }
 
 /* Not inline, because it would cost the GETs registers. */
 static hot_noinline hot_flatten uint32_t sets_serve(struct gate *g, struct command_hint *hint,
-                                                    uint32_t count, size_t stride)
+                                                    uint32_t count)
 {
     struct session *s = hint->session;
     size_t from = s->reply.out->len;
-    uint32_t sets = g->policy.refusal ? 0 : burst_sets(hint, count, stride);
+    uint32_t sets = g->policy.refusal ? 0 : burst_sets(hint, count);
     if (sets > 0)
         run_note(g, s, from, repl_client_seq(s));
     return sets;
 }
 
-hot_flatten uint32_t gate_serves(struct command_hint *hint, uint32_t count, size_t stride)
+hot_flatten uint32_t gate_serves(struct command_hint *hint, uint32_t count)
 {
     struct session *s = hint->session;
     const struct worker *w = s->worker;
@@ -117,9 +112,9 @@ hot_flatten uint32_t gate_serves(struct command_hint *hint, uint32_t count, size
     if (!may_run(g, s) || likely_false(!w->repl->gated || sync_refuses_reads(g->policy.refusal)))
         return 0;
     if (!hint->is_get)
-        return sets_serve(g, hint, count, stride);
+        return sets_serve(g, hint, count);
     size_t from = s->reply.out->len;
-    uint32_t gets = burst_gets(hint, count, stride);
+    uint32_t gets = burst_gets(hint, count);
     if (likely_false(gets == 0))
         return 0;
     /* While other lcores write, the log's counter is contended and would not help. */
@@ -127,7 +122,7 @@ hot_flatten uint32_t gate_serves(struct command_hint *hint, uint32_t count, size
         likely_true(!g->lags && repl_depends_on_log(w->repl->log) < g->pending_from))
         run_enter(g, s, from);
     else
-        gets_note(g, hint, gets, stride, from);
+        gets_note(g, hint, gets, from);
     return gets;
 }
 

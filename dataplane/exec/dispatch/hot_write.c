@@ -55,7 +55,7 @@ static struct key *shared_key(const struct hot_write *before, struct command_hin
 }
 
 void hot_writes_prepare(struct hot_writes *h, uint16_t slot, struct command_hint *first,
-                        uint32_t count, size_t stride)
+                        uint32_t count)
 {
     CHECK(count <= HOT_WRITES_MAX);
     h->worker = first->session->worker;
@@ -65,7 +65,7 @@ void hot_writes_prepare(struct hot_writes *h, uint16_t slot, struct command_hint
     size_t used = 0;
     const struct hot_write *before = NULL;
     for (uint32_t i = 0; i < count; i++) {
-        struct command_hint *hint = (void *)((char *)first + i * stride);
+        struct command_hint *hint = &first[i];
         bool is_short = is_short_write(hint, slot);
         uint8_t *record = h->records + used;
         size_t len = 0;
@@ -88,7 +88,7 @@ static bool lookup_was_left_out(const struct command_hint *hint, uint16_t slot)
 }
 
 /* Only the SET fast path and member_prefetch() use these lookups. */
-void hot_writes_prefetch(struct hot_writes *h, size_t stride)
+void hot_writes_prefetch(struct hot_writes *h)
 {
     const struct ks_lookup *last = NULL;
     bool has_members = false;
@@ -107,7 +107,7 @@ void hot_writes_prefetch(struct hot_writes *h, size_t stride)
         last = lookup;
     }
     if (has_members)
-        member_prefetch(h->commands[0].hint, h->count, stride);
+        member_prefetch(h->commands[0].hint, h->count);
 }
 
 /* The part of admission that a write can change for the next one. */

@@ -24,12 +24,11 @@ struct hot_writes {
     uint8_t records[HOT_RECORDS_BYTES];
 };
 
-/* Call it before the shift, with 1 to HOT_WRITES_MAX prefetched hints that are stride bytes apart.
- */
+/* Call it before the shift, with an array of 1 to HOT_WRITES_MAX prefetched hints. */
 void hot_writes_prepare(struct hot_writes *h, uint16_t slot, struct command_hint *first,
-                        uint32_t count, size_t stride);
+                        uint32_t count);
 /* Call it at the start of the shift, for the lookups that ks_prefetch() has left out. */
-void hot_writes_prefetch(struct hot_writes *h, size_t stride);
+void hot_writes_prefetch(struct hot_writes *h);
 /* Executes the commands from index `from` on, as far as they can form one run, and stops once
  * worker->tsc has passed until_tsc. Returns their number. If it is 0, the caller uses
  * command_execute(). The commands have changed nothing except their keys. */

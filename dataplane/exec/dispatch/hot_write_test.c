@@ -57,11 +57,10 @@ static uint32_t burst_run(struct test_client *client, char *requests, bool in_ru
     struct session *s = in.hints[0].session;
     uint32_t joined = 0;
     for (uint32_t from = 0, i = 0; from < BURST; from = i) {
-        command_prefetch(&in.hints[from], BURST - from, sizeof(in.hints[0]));
+        command_prefetch(&in.hints[from], BURST - from);
         command_burst_begin(s->worker);
-        hot_writes_prepare(&hot, key_slot(slice_str(KEY)), &in.hints[from], BURST - from,
-                           sizeof(in.hints[0]));
-        hot_writes_prefetch(&hot, sizeof(in.hints[0]));
+        hot_writes_prepare(&hot, key_slot(slice_str(KEY)), &in.hints[from], BURST - from);
+        hot_writes_prefetch(&hot);
         while (i < BURST && !(s->flags & SESSION_PARKED)) {
             uint32_t done = in_runs ? hot_writes_run(&hot, i - from, UINT64_MAX) : 0;
             joined += done;

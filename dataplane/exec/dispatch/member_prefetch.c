@@ -51,7 +51,7 @@ static const struct slice *member_of(const struct command_hint *hint)
     return member->len <= DICT_PACKED_MAX ? member : NULL; /* it is hashed twice */
 }
 
-void member_prefetch(const struct command_hint *first, uint32_t count, size_t stride)
+void member_prefetch(const struct command_hint *first, uint32_t count)
 {
     struct ks *ks = first->session->worker->ks;
     struct run run;
@@ -59,7 +59,7 @@ void member_prefetch(const struct command_hint *first, uint32_t count, size_t st
     run.cached = NULL;
     run.count = 0;
     for (uint32_t i = 0; i < count; i++) {
-        const struct command_hint *hint = (const void *)((const char *)first + i * stride);
+        const struct command_hint *hint = &first[i];
         const struct slice *member = hint->first.seen != run.cached ? member_of(hint) : NULL;
         if (!member)
             continue;

@@ -5,5 +5,5 @@
 #pragma once
 #include "command_hint.h"
 
-/* The hints are stride bytes apart, and their keys have been looked up. */
-void member_prefetch(const struct command_hint *first, uint32_t count, size_t stride);
+/* The keys of the hints have been looked up. */
+void member_prefetch(const struct command_hint *first, uint32_t count);

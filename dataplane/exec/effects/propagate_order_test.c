@@ -46,24 +46,20 @@ static int teardown(void **state)
 
 /* ---- order ---- */
 
-struct step {
-    struct command_hint hint;
-    struct slice argv[WORDS_MAX];
-};
+static struct slice step_words[STEPS_MAX][WORDS_MAX];
 
 /* Splits commands at semicolons, and their words at spaces. Returns the number of commands. */
-static unsigned steps_parse(struct step *steps, const char *text)
+static unsigned steps_parse(struct command_hint *steps, const char *text)
 {
     unsigned count = 0;
     for (bool begins = true; *text;) {
         size_t len = strcspn(text, " ;");
         if (begins) {
-            steps[count].hint = (struct command_hint){.session = first->stream->stream.user,
-                                                      .argv = steps[count].argv};
+            steps[count] = (struct command_hint){.session = first->stream->stream.user,
+                                                 .argv = step_words[count]};
             count++;
         }
-        struct step *step = &steps[count - 1];
-        step->argv[step->hint.argc++] = slice_from(text, len);
+        step_words[count - 1][steps[count - 1].argc++] = slice_from(text, len);
         begins = text[len] == ';';
         text += len + (text[len] != '\0');
     }
@@ -85,21 +81,21 @@ static void *second_runs(void *arg)
  * after that SET. Checks the log that follows the SET, and returns the number of bundles. */
 static uint64_t expect_order(const char *between, const char *rest, const char *want)
 {
-    struct step steps[STEPS_MAX];
+    struct command_hint steps[STEPS_MAX];
     char text[4096];
     struct session *s = first->stream->stream.user;
     uint64_t before = repl_log_taken(shared);
     snprintf(text, sizeof(text), "SET c 1;%s", rest);
     unsigned count = steps_parse(steps, text);
-    command_prefetch(&steps[0].hint, count, sizeof(*steps));
+    command_prefetch(steps, count);
     command_burst_begin(s->worker);
-    burst_execute(&steps[0].hint);
+    burst_execute(&steps[0]);
     test_stream_push(second->stream, between, strlen(between));
     pthread_t thread;
     assert_int_equal(pthread_create(&thread, NULL, second_runs, NULL), 0);
     assert_int_equal(pthread_join(thread, NULL), 0);
     for (unsigned i = 1; i < count; i++)
-        burst_execute(&steps[i].hint);
+        burst_execute(&steps[i]);
     command_burst_end(s->worker);
     session_flush(s);
     test_node_run(node);

@@ -201,7 +201,7 @@ static void test_postponed_refusal(void **state)
                                     .argc = 2};
         policy->refusal = SYNC_REFUSAL_NO_TERM;
         policy->postpones = true;
-        command_prefetch(&hint, 1, sizeof(hint));
+        command_prefetch(&hint, 1);
         command_burst_begin(w);
         burst_execute(&hint);
         command_burst_end(w);

@@ -234,10 +234,10 @@ static void gets_run(struct test_client *c, const char *first, const char *secon
         {s, (struct slice[]){slice_str("GET"), slice_str(first)}, .argc = 2},
         {s, (struct slice[]){slice_str("GET"), slice_str(second)}, .argc = 2},
     };
-    command_prefetch(hints, 2, sizeof(hints[0]));
+    command_prefetch(hints, 2);
     command_burst_begin(s->worker);
     burst_switch_client(s->worker);
-    assert_int_equal(gate_serves(hints, 2, sizeof(hints[0])), 2);
+    assert_int_equal(gate_serves(hints, 2), 2);
     command_burst_end(s->worker);
     session_flush(s);
     run();

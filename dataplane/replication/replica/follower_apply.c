@@ -242,12 +242,12 @@ void follower_will_change(struct follower *f, const struct command_hint *hint)
 }
 
 /* False: the burst ends here. */
-static bool execute(struct follower *f, const struct follower_command *item)
+static bool execute(struct follower *f, const struct command_hint *item)
 {
     struct session *s = f->session;
     switch (follower_inspect(f, item)) {
     case INSPECTED_DONE:
-        command_done(f, item->end);
+        command_done(f, item->offset);
         return true;
     case INSPECTED_WAIT:
     case INSPECTED_STOP:
@@ -255,17 +255,17 @@ static bool execute(struct follower *f, const struct follower_command *item)
     case INSPECTED_RUN:
         break;
     }
-    if (!has_memory_for(f, item->hint.command))
+    if (!has_memory_for(f, item->command))
         return false;
     f->oom_count = reply_oom_count;
     s->flags &= ~(uint32_t)SESSION_QUERY_LONG;
-    if (item->end - f->next > LONG_BYTES)
+    if (item->offset - f->next > LONG_BYTES)
         s->flags |= SESSION_QUERY_LONG;
     follower_ttl_look(f, item);
-    follower_will_change(f, &item->hint);
+    follower_will_change(f, item);
     s->reply.failed = s->reply.failed_within = false;
     f->worker->ks->applying = true;
-    command_execute(s, item->hint.argv, item->hint.argc, &item->hint);
+    command_execute(s, item->argv, item->argc, item);
     f->worker->ks->applying = false;
     if (session_is_postponed(s))
         return false;
@@ -274,28 +274,28 @@ static bool execute(struct follower *f, const struct follower_command *item)
         follower_fail(f, FOLLOWER_GOES_ON, "no memory to apply a transaction");
         return false;
     }
-    foreign_count(f, &item->hint);
+    foreign_count(f, item);
     if (s->flags & SESSION_PARKED) {
-        f->running_end = item->end;
-        f->running = item->hint.command;
+        f->running_end = item->offset;
+        f->running = item->command;
         return false;
     }
     if (likely_false(s->reply.failed && s->flags & SESSION_MULTI)) {
         metric_inc(primary_commands_refused); /* and all of the transaction with it */
         follower_fail(f, FOLLOWER_STUCK, "the command '%s' was rejected inside a transaction",
-                      LOG_BYTES(item->hint.argv[0]));
+                      LOG_BYTES(item->argv[0]));
         return false;
     }
-    if (!has_succeeded(f, item->hint.command))
+    if (!has_succeeded(f, item->command))
         return false;
-    command_done(f, item->end);
+    command_done(f, item->offset);
     return true;
 }
 
 /* ---- a burst ---- */
 
 struct parsed_burst {
-    struct follower_command items[BURST_COMMANDS];
+    struct command_hint items[BURST_COMMANDS];
     struct slice slices[BURST_SLICES];
     uint32_t count, slice_count;
     size_t parsed; /* up to here */
@@ -317,13 +317,13 @@ static void place_lost(struct follower *f, const char *why)
 static void burst_add(struct parsed_burst *b, struct session *s, const struct resp_command *cmd,
                       bool again)
 {
-    struct follower_command *item = &b->items[b->count++];
+    struct command_hint *item = &b->items[b->count++];
     b->parsed += cmd->consumed;
-    item->end = b->parsed;
-    item->hint.session = s;
-    item->hint.argv = cmd->argv;
-    item->hint.argc = cmd->argc;
-    item->hint.again = again;
+    item->offset = b->parsed;
+    item->session = s;
+    item->argv = cmd->argv;
+    item->argc = cmd->argc;
+    item->again = again;
     if (cmd->argv == &b->slices[b->slice_count])
         b->slice_count += cmd->argc;
 }
@@ -374,27 +374,26 @@ static bool parse_one(struct follower *f, struct parsed_burst *b)
 }
 
 /* Tries the SET fast path, and returns the number of commands that it has executed. */
-static uint32_t sets_execute(struct follower *f, const struct follower_command *items,
-                             uint32_t count)
+static uint32_t sets_execute(struct follower *f, const struct command_hint *items, uint32_t count)
 {
     struct worker *w = f->worker;
-    if (!items->hint.first.seen || f->foreign || f->session->flags & SESSION_MULTI ||
-        w->ks->crowded || pause_may_be(w->node))
+    if (!items->first.seen || f->foreign || f->session->flags & SESSION_MULTI || w->ks->crowded ||
+        pause_may_be(w->node))
         return 0;
     if (config_aof_hold() == AOF_HOLD_SYNCED) {
         uint32_t sets = 0;
-        while (sets < count && items[sets].hint.first.seen &&
-               items[sets].hint.command->role == ROLE_SET && (sets == 0 || items->hint.argc == 3))
-            follower_will_change(f, &items[sets++].hint);
+        while (sets < count && items[sets].first.seen && items[sets].command->role == ROLE_SET &&
+               (sets == 0 || items->argc == 3))
+            follower_will_change(f, &items[sets++]);
         if (sets == 0)
             return 0;
         count = sets;
     }
-    uint32_t done = burst_applies_sets(&items->hint, count, sizeof(*items));
+    uint32_t done = burst_applies_sets(items, count);
     for (uint32_t i = 0; w->node->cluster && i < done; i++)
-        foreign_count(f, &items[i].hint);
+        foreign_count(f, &items[i]);
     if (done > 0)
-        command_done(f, items[done - 1].end);
+        command_done(f, items[done - 1].offset);
     return done;
 }
 
@@ -402,7 +401,7 @@ static uint32_t sets_execute(struct follower *f, const struct follower_command *
 static uint32_t burst_execute_all(struct follower *f, struct parsed_burst *b)
 {
     uint32_t done = 0;
-    command_prefetch(&b->items[0].hint, b->count, sizeof(b->items[0]));
+    command_prefetch(b->items, b->count);
     command_burst_begin(f->worker);
     while (done < b->count) {
         uint32_t sets = sets_execute(f, &b->items[done], b->count - done);

@@ -40,20 +40,20 @@ static bool establish(struct slot_moves *moves, const struct command_hint *c)
 
 /* An import that an AOF leaves unfinished is cleaned up after loading, and a standalone node serves
  * all slots. Other subcommands concern only the two primaries. */
-enum inspected follower_moves_inspect(struct follower *f, const struct follower_command *c)
+enum inspected follower_moves_inspect(struct follower *f, const struct command_hint *c)
 {
     struct node *node = f->worker->node;
     struct slot_moves *moves = &node->persistence->moves;
     bool noted = true;
     atomic_store_explicit(&node->replicas->has_syncslots, true, memory_order_relaxed);
-    if (!node->cluster || c->hint.argc < 3)
+    if (!node->cluster || c->argc < 3)
         return INSPECTED_DONE;
-    if (slice_equal_word(c->hint.argv[2], "establish"))
-        noted = establish(moves, &c->hint);
-    else if (slice_equal_word(c->hint.argv[2], "finish"))
-        slot_moves_finish(moves, option_value(&c->hint, "name"));
-    else if (slice_equal_word(c->hint.argv[2], "conf") && !f->link->file)
-        noted = slot_moves_task(moves, option_value(&c->hint, "asm-task"));
+    if (slice_equal_word(c->argv[2], "establish"))
+        noted = establish(moves, c);
+    else if (slice_equal_word(c->argv[2], "finish"))
+        slot_moves_finish(moves, option_value(c, "name"));
+    else if (slice_equal_word(c->argv[2], "conf") && !f->link->file)
+        noted = slot_moves_task(moves, option_value(c, "asm-task"));
     if (noted)
         return INSPECTED_DONE;
     follower_fail(f, FOLLOWER_GOES_ON, "no memory to record a slot migration");

@@ -105,11 +105,7 @@ bool follower_tolerates(struct follower *f, const struct command *command, bool 
 void follower_count_foreign(struct worker *w, const struct command *command, const struct key *key);
 
 /* ---- follower_inspect.c ---- */
-struct follower_command {
-    size_t end; /* in bytes */
-    struct command_hint hint;
-};
-
+/* The offset of each command_hint here is the end of the command in the stream. */
 enum inspected {
     INSPECTED_RUN,
     INSPECTED_DONE, /* there is nothing to be run */
@@ -119,23 +115,23 @@ enum inspected {
 
 /* Also one with subcommands that do, as XGROUP: a hint does not tell which it is. */
 bool follower_writes(const struct command *command);
-enum inspected follower_inspect(struct follower *f, const struct follower_command *c);
+enum inspected follower_inspect(struct follower *f, const struct command_hint *c);
 /* The stream is in that one. */
 void follower_select(struct follower *f, uint16_t database);
 
 /* ---- follower_moves.c ---- */
 /* Handles CLUSTER SYNCSLOTS. */
-enum inspected follower_moves_inspect(struct follower *f, const struct follower_command *c);
+enum inspected follower_moves_inspect(struct follower *f, const struct command_hint *c);
 
 /* ---- follower_scrub.c ---- */
 /* Handles PING with an argument, which may be the mark of a scrub. */
-enum inspected follower_scrub_inspect(struct follower *f, const struct follower_command *c);
+enum inspected follower_scrub_inspect(struct follower *f, const struct command_hint *c);
 
 /* ---- follower_ttl.c ---- */
 /* Returns true if the command may set a relative TTL. Scripts do not count. */
 bool follower_ttl_is_relative(const struct slice *argv, uint32_t argc);
 /* Before it is executed. */
-void follower_ttl_look(struct follower *f, const struct follower_command *c);
+void follower_ttl_look(struct follower *f, const struct command_hint *c);
 /* With has_times, when all up to end is done and nothing of it in the log. The stream is in
  * database `after` then, which may be none that is here. */
 void follower_ttl_note(struct follower *f, size_t end, uint16_t after);

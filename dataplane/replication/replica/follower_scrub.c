@@ -181,17 +181,17 @@ static void mark_accept(struct follower *f, struct slice bytes, const struct scr
                                               .keys = SCRUB_VERSION_EXTENDED});
 }
 
-enum inspected follower_scrub_inspect(struct follower *f, const struct follower_command *c)
+enum inspected follower_scrub_inspect(struct follower *f, const struct command_hint *c)
 {
     struct scrub_lcore *s = &f->worker->replicas->scrub;
     struct scrub_mark mark;
     uint64_t token = token_of(f->worker);
     if (f->link->file || token == 0 || f->session->flags & SESSION_MULTI ||
-        !scrub_mark_decode(c->hint.argv[1], &mark) || !is_addressed(&mark, token))
+        !scrub_mark_decode(c->argv[1], &mark) || !is_addressed(&mark, token))
         return INSPECTED_DONE;
     /* A mark that had to wait is inspected again. */
     if (mark.question == SCRUB_ASK_HELLO || mark.sequence != s->sequence)
-        mark_accept(f, c->hint.argv[1], &mark);
+        mark_accept(f, c->argv[1], &mark);
     s->sequence = mark.sequence;
     /* Short writes pass a claim that is still queued, so the stream must wait for the grant. */
     return s->answer && !scrub_claim_is_granted(s->answer) ? INSPECTED_WAIT : INSPECTED_DONE;

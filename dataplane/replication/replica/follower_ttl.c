@@ -45,21 +45,19 @@ bool follower_ttl_is_relative(const struct slice *argv, uint32_t argc)
 
 /* Returns the number of keys of a script call, any of which may have received a relative TTL, or 0
  * for other commands. The keys start at argv[3]. */
-static uint32_t script_keys(const struct follower_command *c)
+static uint32_t script_keys(const struct command_hint *c)
 {
     int64_t count;
-    if (c->hint.argc < 4 || !(slice_equal_word(c->hint.argv[0], "eval") ||
-                              slice_equal_word(c->hint.argv[0], "evalsha")))
+    if (c->argc < 4 ||
+        !(slice_equal_word(c->argv[0], "eval") || slice_equal_word(c->argv[0], "evalsha")))
         return 0;
-    return parse_i64(c->hint.argv[2], &count) && count > 0 && count <= c->hint.argc - 3
-               ? (uint32_t)count
-               : 0;
+    return parse_i64(c->argv[2], &count) && count > 0 && count <= c->argc - 3 ? (uint32_t)count : 0;
 }
 
-void follower_ttl_look(struct follower *f, const struct follower_command *c)
+void follower_ttl_look(struct follower *f, const struct command_hint *c)
 {
     if (likely_false(aof_is_on(f->worker->node->persistence->aof)))
-        f->has_times |= follower_ttl_is_relative(c->hint.argv, c->hint.argc) || script_keys(c) > 0;
+        f->has_times |= follower_ttl_is_relative(c->argv, c->argc) || script_keys(c) > 0;
 }
 
 /* ---- the note ---- */
@@ -108,18 +106,17 @@ void follower_ttl_note(struct follower *f, size_t end, uint16_t after)
         enum resp_result result = resp_parse(&parser, rest, &limits, words, WORDS_MAX, &cmd);
         if (result != RESP_COMMAND && result != RESP_NOTHING)
             break;
-        struct follower_command c = {.hint = {.argv = cmd.argv, .argc = cmd.argc}};
+        struct command_hint c = {.argv = cmd.argv, .argc = cmd.argc};
         if (result == RESP_NOTHING)
             continue;
-        if (c.hint.argc == 2 && slice_equal_word(c.hint.argv[0], "select") &&
-            parse_i64(c.hint.argv[1], &selected))
+        if (c.argc == 2 && slice_equal_word(c.argv[0], "select") && parse_i64(c.argv[1], &selected))
             database = (uint16_t)selected;
         else if (follower_ttl_is_relative(cmd.argv, cmd.argc) &&
                  database < ks_databases(f->worker->ks->shared))
-            note_add(f, c.hint.argv[1], database, after, end);
+            note_add(f, c.argv[1], database, after, end);
         for (uint32_t i = 0, keys = script_keys(&c);
              i < keys && database < ks_databases(f->worker->ks->shared); i++)
-            note_add(f, c.hint.argv[3 + i], database, after, end);
+            note_add(f, c.argv[3 + i], database, after, end);
         resp_parser_trim(&parser);
     }
     resp_parser_free(&parser);

@@ -283,7 +283,7 @@ void receiver_execute(struct receiver *r)
     struct command_hint hint = {.session = s, .argv = &name, .argc = 1};
     r->executes = false;
     s->reply.failed = s->reply.failed_within = false;
-    command_prefetch(&hint, 1, sizeof(hint));
+    command_prefetch(&hint, 1);
     command_burst_begin(w);
     w->ks->applying = true;
     command_execute(s, hint.argv, hint.argc, &hint);
