@@ -74,6 +74,12 @@ void sim_random_run(struct sim_run *run)
     sim_run(sim, 500 * MS);
     faults_run(sim, end_us - agree_us - STAY_US);
     sim_fault_end(sim);
+    /* The fault of a slow disk lasts until the write that it has delayed is complete. */
+    for (unsigned i = 0; i < sim->count; i++) {
+        const struct sim_disk *disk = &sim->nodes[i].disk;
+        for (uint64_t ticket = disk->ticket; ticket != 0 && disk->ticket == ticket;)
+            sim_run(sim, MS);
+    }
     sim_run(sim, agree_us);
     const char *fault = sim_cluster_fault(sim);
     if (fault && options.stock_mask && sim_until(sim, STOCK_US, all_well))
