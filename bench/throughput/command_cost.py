@@ -75,7 +75,8 @@ def generate(directory: str, commands: Case, *options: str) -> str:
 
 
 def helpers_cpu_ns(pid: int) -> int:
-    tasks = (task for task in Path(f"/proc/{pid}/task").iterdir() if not (task / "comm").read_text().startswith("lcore"))
+    """DPDK's name for an lcore's thread differs between releases, but always has "worker"."""
+    tasks = (task for task in Path(f"/proc/{pid}/task").iterdir() if "worker" not in (task / "comm").read_text())
     return sum(int((task / "schedstat").read_text().split()[0]) for task in tasks)
 
 
