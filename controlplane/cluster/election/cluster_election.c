@@ -133,6 +133,14 @@ struct rank {
     unsigned ahead, ties, shards;
 };
 
+/* Returns true for another replica of this node's primary that could be elected. */
+static bool is_electable_sibling(const struct cluster *c, const struct cluster_node *n)
+{
+    return n->primary == c->self->primary && n != c->self && n->died_us == 0 &&
+           !node_has(n, BUS_NODE_FAIL | BUS_NODE_NOFAILOVER) &&
+           (!cluster_sync_on(c) || sync_is_member(c, n));
+}
+
 static struct rank rank_of(struct cluster *c)
 {
     const struct cluster_node *primary = c->self->primary;
@@ -141,9 +149,7 @@ static struct rank rank_of(struct cluster *c)
     for (uint32_t i = 0; i < c->node_count; i++) {
         const struct cluster_node *n = c->nodes[i];
         bool smaller = memcmp(n->id, c->self->id, BUS_NAME_SIZE) < 0;
-        if (n->primary == primary && n != c->self && n->died_us == 0 &&
-            !node_has(n, BUS_NODE_FAIL | BUS_NODE_NOFAILOVER) &&
-            (!cluster_sync_on(c) || sync_is_member(c, n))) {
+        if (is_electable_sibling(c, n)) {
             int damage = node_has_diverged(c, c->self) - node_has_diverged(c, n);
             rank.ahead += damage != 0 ? damage > 0 : n->offset > c->replication.offset;
             /* Across a cut link each of two siblings has an old offset of the other. */
@@ -388,7 +394,10 @@ static bool has_voted_or_may(const struct cluster *c, const struct cluster_node 
  * sibling that reaches a majority. It keeps them if a voter would not vote for it again. */
 static bool blocks_siblings(const struct cluster *c)
 {
-    if (c->election.forced || cluster_is_quorum(c, has_voted_or_may, NULL))
+    bool has_sibling = false;
+    for (uint32_t i = 0; i < c->node_count && !has_sibling; i++)
+        has_sibling = is_electable_sibling(c, c->nodes[i]);
+    if (!has_sibling || c->election.forced || cluster_is_quorum(c, has_voted_or_may, NULL))
         return false;
     struct cluster_tally renewable = cluster_voters_tally(c, vote_is, &(unsigned){VOTE_RENEWABLE});
     return renewable.passed == election_votes_received(c).passed;
