@@ -2,7 +2,6 @@
 #include "cluster_gossip.h"
 
 #define FUTURE_MS 500 /* how far ahead another clock may be */
-#define ANNOUNCEMENT_WAIT_US SECOND
 
 static void gossip_report(struct cluster *c, struct cluster_node *sender, struct cluster_node *n,
                           unsigned flags)
@@ -108,12 +107,7 @@ static void gossip_new_node(struct cluster *c, const struct bus_gossip *entry)
     }
     address_take(n, entry);
     cluster_persist_soon(c);
-    /* Only the partner of a handshake knows of this node, and it may fail before it announces it.
-     * A later MEET could bring back a node that an operator has removed. */
-    if (c->now_us < c->joining_until_us) {
-        n->meet_from_us = c->now_us + ANNOUNCEMENT_WAIT_US;
-        n->meet_until_us = n->meet_from_us + cluster_handshake_us(c);
-    }
+    n->awaits_introduction = c->now_us < c->joining_until_us;
 }
 
 void cluster_gossip_take(struct cluster *c, struct cluster_node *sender,

@@ -10,6 +10,7 @@
 #include "cluster_gossip.h"
 
 #define HANDSHAKE_SHORTEST_US SECOND
+#define ANNOUNCEMENT_WAIT_US SECOND
 
 bool cluster_address_valid(const struct cluster *c, struct slice ip)
 {
@@ -60,18 +61,25 @@ static bool sender_ip(const struct cluster *c, const struct cluster_link *link,
     return ip_copy(c, ip, slice_str(link->peer_ip));
 }
 
+/* Returns true if the header names a peer that this node knows, other than `except`. */
+static bool names_known_peer(const struct cluster *c, const struct bus_header *h,
+                             const struct cluster_node *except)
+{
+    for (uint32_t i = 0; i < c->node_count; i++)
+        for (size_t k = 0; k < count_of(h->peers); k++)
+            if (c->nodes[i] != except && h->peers[k] == node_digest(c->nodes[i]))
+                return true;
+    return false;
+}
+
 /* Returns true if a stranger's cluster and this one have both assigned some slot, and its header
  * names no peer that this node knows. Merging them would discard one side's data. */
 static bool is_other_cluster(const struct cluster *c, const struct bus_message *m)
 {
     const struct bus_header *h = &m->header;
     bool overlaps = h->known_slots + c->assigned_count > SLOTS;
-    if (h->known_slots == 0 || cluster_known_slots(c) == 0)
+    if (h->known_slots == 0 || cluster_known_slots(c) == 0 || names_known_peer(c, h, NULL))
         return false;
-    for (uint32_t i = 0; i < c->node_count; i++)
-        for (size_t k = 0; k < count_of(h->peers); k++)
-            if (h->peers[k] == node_digest(c->nodes[i]))
-                return false;
     for (unsigned slot = 0; !overlaps && (slot = bus_slot_next(h->slots, slot, true)) < SLOTS;
          slot++)
         overlaps = c->slots[slot] != 0;
@@ -220,7 +228,9 @@ static void handshake_done(struct cluster *c, struct cluster_node *n, const stru
     n->flags &= (uint16_t)~BUS_NODE_HANDSHAKE;
     n->flags |= m->header.replica_of ? BUS_NODE_SLAVE : BUS_NODE_MASTER;
     c->handshake_count--;
-    c->joining_until_us = c->now_us + cluster_handshake_us(c);
+    bool is_first_peer = c->node_count - c->handshake_count == 2;
+    if (is_first_peer)
+        c->joining_until_us = c->now_us + cluster_handshake_us(c);
     cluster_digest_update(c, n);
     n->records.is_newcomer = c->records.has_newcomers = true;
     cluster_log(c, LOG_LEVEL_DEBUG, "Handshake with node %s completed.", n->id);
@@ -228,6 +238,19 @@ static void handshake_done(struct cluster *c, struct cluster_node *n, const stru
     c->view_want = CLUSTER_WANT_NOW;
     c->health_want = true;
     election_on_linked(c, n);
+}
+
+/* Only the partner of a new node's handshake knows of it, and may fail before it announces it. The
+ * new node then sends MEET itself, but not to a node that has been reset and is only still listed:
+ * that one names no peer of this cluster. A later MEET could bring back a node that an operator has
+ * removed. */
+static void introduction_plan(struct cluster *c, struct cluster_node *n, const struct bus_header *h)
+{
+    if (!n->awaits_introduction || !names_known_peer(c, h, n))
+        return;
+    n->awaits_introduction = false;
+    n->meet_from_us = n->created_us + ANNOUNCEMENT_WAIT_US;
+    n->meet_until_us = n->meet_from_us + cluster_handshake_us(c);
 }
 
 bool cluster_handshake_take(struct cluster *c, struct cluster_link *link,
@@ -250,8 +273,10 @@ bool cluster_handshake_take(struct cluster *c, struct cluster_link *link,
         handshake_done(c, n, m);
         return true;
     }
-    if (memcmp(n->id, m->header.sender, BUS_NAME_SIZE) == 0)
+    if (memcmp(n->id, m->header.sender, BUS_NAME_SIZE) == 0) {
+        introduction_plan(c, n, &m->header);
         return true;
+    }
     /* Another node is at this address now; of the old one we do not know any more where it is. */
     cluster_log(c, LOG_LEVEL_DEBUG, "PONG contains mismatching sender ID. About node %s", n->id);
     n->flags |= BUS_NODE_NOADDR;

@@ -81,6 +81,33 @@ static void introducer_crashes_before_it_announces_the_newcomer(void **state)
     test_net_free(net);
 }
 
+/* Nodes 0 and 1 still list node 2, which has been reset and has joined node 3. Node 4 joins the
+ * first two. */
+static void a_newcomer_does_not_meet_a_node_that_has_left(void **state)
+{
+    for (unsigned has_joined = 0; has_joined <= 1; has_joined++) {
+        struct test_net *net = test_net_new(5, 1);
+        test_net_run(net, 100);
+        test_net_command(net, 1, "meet 10.0.0.1 6379");
+        test_net_command(net, 2, "meet 10.0.0.1 6379");
+        test_net_command(net, 0, "addslotsrange 0 8191");
+        test_net_command(net, 1, "addslotsrange 8192 16383");
+        test_net_command(net, 3, "addslotsrange 0 16383");
+        test_net_run(net, 3000);
+        test_net_command(net, 2, "reset soft");
+        test_net_run(net, 3000);
+        if (has_joined)
+            test_net_command(net, 2, "meet 10.0.0.4 6379");
+        test_net_run(net, 3000);
+        test_net_command(net, 4, "meet 10.0.0.1 6379");
+        test_net_run(net, 5000);
+        assert_int_not_equal(test_net_flags(net, 4, 2), 0);
+        assert_int_equal(test_net_flags(net, 2, 4), 0);
+        assert_int_equal(test_net_flags(net, 3, 0), 0);
+        test_net_free(net);
+    }
+}
+
 struct meets {
     cluster_link_id links[64]; /* of node 0, each with a MEET */
     unsigned count, twice;
@@ -589,6 +616,7 @@ int main(void)
         cmocka_unit_test(join_under_loss),
         cmocka_unit_test(meet_is_repeated),
         cmocka_unit_test(introducer_crashes_before_it_announces_the_newcomer),
+        cmocka_unit_test(a_newcomer_does_not_meet_a_node_that_has_left),
         cmocka_unit_test(one_meet_on_each_link),
         cmocka_unit_test(meeting_oneself_or_nobody_ends),
         cmocka_unit_test(forgotten_node_stays_away_for_a_minute),

@@ -67,6 +67,7 @@ struct cluster_node {
     uint64_t open_at_us;  /* not before */
     /* Between these times, its link gets a MEET, unless it has shown that it knows this node. */
     uint64_t meet_from_us, meet_until_us;
+    bool awaits_introduction;       /* learned of while joining; those times are not set yet */
     uint64_t gossip_mark;           /* the last gossip section that has it */
     uint64_t claim_hash;            /* of a claim that was exactly what the table says; 0: none */
     struct cluster_node *successor; /* got its last slot while it was FAIL; NULL: nobody did */
@@ -136,7 +137,7 @@ struct cluster {
     struct cluster_actions *out;
     bool started;
     struct cluster_counts counts;
-    uint64_t joining_until_us; /* shortly after the last handshake */
+    uint64_t joining_until_us; /* shortly after the handshake with the first peer */
     uint64_t refused_us;       /* the last alarm about words from where they may not come from */
 
     struct cluster_node *self;

@@ -255,6 +255,7 @@ void cluster_frame_take(struct cluster *c, const struct cluster_event_frame *eve
             /* The first PING may belong to a handshake that the peer will give up. */
             if (link->node == sender) {
                 sender->flags &= (uint16_t)~BUS_NODE_MEET;
+                sender->awaits_introduction = false;
                 sender->meet_until_us = 0;
             }
             cluster_link_bind(c, link, sender);
