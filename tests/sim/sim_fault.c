@@ -344,6 +344,27 @@ static void moves_mend(struct sim *sim)
     }
 }
 
+static bool has_saved_address(const struct sim_node *node, const struct sim_node *of)
+{
+    const struct nodes_conf *conf = node->disk.conf;
+    for (uint32_t i = 0; conf && i < conf->node_count; i++)
+        if (strcmp(conf->nodes[i].ip, of->ip) == 0)
+            return true;
+    return false;
+}
+
+/* No protocol reconnects a node that has moved together with all its peers, before either side has
+ * saved an address of the other. */
+static void stranded_node_meet(struct sim *sim, struct sim_node *node)
+{
+    for (const struct sim_node *peer = sim->nodes; peer < sim->nodes + sim->count; peer++)
+        if (peer->moves == 0 ||
+            (peer != node && (has_saved_address(node, peer) || has_saved_address(peer, node))))
+            return;
+    const struct sim_node *next = &sim->nodes[(node->index + 1) % sim->count];
+    sim_node_command(node, "meet %s %u", next->ip, next->config.port);
+}
+
 void sim_fault_end(struct sim *sim)
 {
     sim_note(sim, NULL, (struct sim_note){.kind = NOTE_HEAL, .a = UINT64_MAX});
@@ -366,5 +387,7 @@ void sim_fault_end(struct sim *sim)
         if (!node->running)
             sim_node_start(node);
     }
+    for (unsigned i = 0; i < sim->count; i++)
+        stranded_node_meet(sim, &sim->nodes[i]);
     moves_mend(sim);
 }

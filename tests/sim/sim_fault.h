@@ -8,8 +8,8 @@ void sim_fault_random(struct sim *sim);
 /* Goes on with slots that are on their way from one primary to another. */
 void sim_fault_poll(struct sim *sim);
 void sim_fault_heal(struct sim *sim, const struct sim_item *item);
-/* Everything works again, all nodes run, moves that were left half done are mended as an operator
- * would. */
+/* Ends all faults and starts all nodes. As an operator would, it completes interrupted slot moves,
+ * and introduces a node that has lost the address of every peer. */
 void sim_fault_end(struct sim *sim);
 
 /* For scenarios. */
