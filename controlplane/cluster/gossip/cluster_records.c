@@ -85,7 +85,7 @@ static void own_encode(const struct cluster *c, struct text *out)
     uint8_t slots[BUS_SLOTS_SIZE] = {0};
     if (primary)
         cluster_slots_of(c, primary, slots);
-    node_record_encode(out, &record, shown->primary ? shown->slots : slots);
+    node_record_encode(out, &record, shown->primary ? shown->slots : slots, NULL);
     out->failed |= suspects.failed;
     free(suspects.data);
 }
@@ -180,9 +180,11 @@ static void claim_complete(const struct cluster *c, const struct cluster_node *n
 {
     const struct node_record *r = &n->records.view;
     const struct cluster_node *owner = r->primary_id ? cluster_member_find(c, r->primary_id) : n;
-    if (!(r->flags & NODE_RECORD_TRIMMED) || !owner)
+    uint8_t removed[BUS_SLOTS_SIZE];
+    if (r->removed.len == 0 || !owner)
         return;
-    for (unsigned slot = 0; slot < SLOTS; slot++)
+    node_record_slots(r->removed, removed);
+    SLOTS_EACH (slot, removed)
         if (cluster_slot_node(c, slot) == owner && !bus_slot_get(c->unclaimed, slot))
             bus_slot_set(slots, slot, true);
 }
@@ -192,7 +194,7 @@ static void apply(struct cluster *c, struct cluster_node *n)
 {
     const struct node_record *r = &n->records.view;
     uint8_t slots[BUS_SLOTS_SIZE];
-    node_record_slots(r, slots);
+    node_record_slots(r->ranges, slots);
     claim_limit(c, n, slots);
     claim_complete(c, n, slots);
     const struct bus_header h = {
@@ -339,17 +341,18 @@ bool records_version_take(struct cluster *c, struct cluster_node *n, uint64_t ve
  * assigns to it. An operator may have given the others away without a greater epoch. */
 void records_append(const struct cluster *c, const struct cluster_node *n, struct text *out)
 {
-    struct node_record record = n->records.view;
-    uint8_t slots[BUS_SLOTS_SIZE];
-    node_record_slots(&record, slots);
+    const struct node_record *record = &n->records.view;
+    uint8_t slots[BUS_SLOTS_SIZE], removed[BUS_SLOTS_SIZE];
+    node_record_slots(record->ranges, slots);
+    node_record_slots(record->removed, removed);
     if (node_has(n, BUS_NODE_PFAIL | BUS_NODE_FAIL) || node_is_silent(c, n) ||
         !node_record_is_current(n))
         SLOTS_EACH (slot, slots) {
             const struct cluster_node *owner = cluster_slot_node(c, slot);
-            if (owner && owner == (record.primary_id ? n->primary : n))
+            if (owner && owner == (record->primary_id ? n->primary : n))
                 continue;
             bus_slot_set(slots, slot, false);
-            record.flags |= NODE_RECORD_TRIMMED;
+            bus_slot_set(removed, slot, true);
         }
-    node_record_encode(out, &record, slots);
+    node_record_encode(out, record, slots, removed);
 }

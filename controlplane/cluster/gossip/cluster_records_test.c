@@ -45,11 +45,11 @@ static void a_damaged_record_is_refused(void **state)
     struct node_record record = {
         .id = id, .shard_id = id, .version = 7, .suspects = slice_from(id, BUS_NAME_SIZE)};
     struct text text = {0};
-    node_record_encode(&text, &record, slots);
+    node_record_encode(&text, &record, slots, NULL);
     struct slice input = slice_from(text.data, text.len);
     assert_true(node_record_decode(&input, &record));
     assert_int_equal(input.len, 0);
-    node_record_slots(&record, decoded);
+    node_record_slots(record.ranges, decoded);
     assert_memory_equal(decoded, slots, sizeof(slots));
     assert_true(node_record_suspects(&record, id));
     uint8_t *last_slot = (uint8_t *)record.ranges.data + record.ranges.len - 2;
@@ -299,6 +299,53 @@ static void keys_of_a_later_import_survive_a_promotion(void **state)
     assert_int_equal(test_net_deleted(net), 0);
 }
 
+static void slot_move(unsigned slot, unsigned from, unsigned to)
+{
+    test_net_command(net, to, "setslot %u importing %s", slot, cluster_self_id(node(from)));
+    test_net_command(net, from, "setslot %u migrating %s", slot, cluster_self_id(node(to)));
+    test_net_command(net, to, "setslot %u node %s", slot, cluster_self_id(node(to)));
+    test_net_command(net, from, "setslot %u node %s", slot, cluster_self_id(node(to)));
+    test_net_run(net, 500);
+}
+
+/* While a node is away, node 0 gives a slot to node 1, takes a greater epoch, and is replaced. Its
+ * relayed record must not give that epoch to the slot. Node 6 is a replica of node 0. */
+static void a_relayed_record_does_not_keep_a_slot_that_was_given_away(void **state)
+{
+    enum { SLOT = 5000, SEEDS = 3 };
+    for (unsigned run = 0; run < 2 * SEEDS; run++) {
+        unsigned away = 5 + run % 2;
+        net = test_net_new(7, 1 + run / 2);
+        test_net_join(net);
+        test_net_spread(net, 3);
+        test_net_partition(net, 1u << away);
+        test_net_run(net, 2000);
+        slot_move(SLOT, 0, 1);
+        slot_move(SLOTS - 1, 2, 0);
+        test_net_crash(net, 0);
+        test_net_run(net, 2500);
+        test_net_partition(net, 0);
+        test_net_run(net, 5000);
+        assert_int_equal(test_net_owner(net, away, SLOT), 1);
+        assert_int_equal(test_net_owner(net, 1, SLOT), 1);
+        test_net_free(net);
+    }
+}
+
+/* The voter's saved vote is repeated when its link returns, but a new epoch needs another save. */
+static void an_only_replica_keeps_its_votes_while_a_link_flaps(void **state)
+{
+    enum { DISK_MS = 600, UP_MS = 300, DOWN_MS = 600, STEP_MS = 10, LIMIT_MS = 5000 };
+    start(3, 6);
+    test_net_disk(net, 2, DISK_MS, true);
+    test_net_crash(net, 0);
+    for (unsigned ms = 0; ms < LIMIT_MS; ms += STEP_MS) {
+        cuts[3] = ms % (UP_MS + DOWN_MS) >= UP_MS ? 1u << 2 : 0;
+        test_net_run(net, STEP_MS);
+    }
+    assert_true(cluster_is_primary(node(3)));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -311,6 +358,8 @@ int main(void)
         cmocka_unit_test_teardown(a_dead_primary_does_not_regain_its_slots, end),
         cmocka_unit_test_teardown(a_returning_primary_yields_to_a_live_claim, end),
         cmocka_unit_test_teardown(keys_of_a_later_import_survive_a_promotion, end),
+        cmocka_unit_test(a_relayed_record_does_not_keep_a_slot_that_was_given_away),
+        cmocka_unit_test_teardown(an_only_replica_keeps_its_votes_while_a_link_flaps, end),
         cmocka_unit_test_teardown(a_refuted_fail_message_is_ignored, end),
         cmocka_unit_test_teardown(a_fail_message_may_overtake_the_records, end),
         cmocka_unit_test_teardown(a_demoted_primary_names_the_new_owner, end),

@@ -2,7 +2,7 @@
 #include <string.h>
 #include "cluster_types.h"
 
-/* The fixed part. The ranges follow it, and then the suspects. */
+/* The fixed part. The ranges follow it, then the removed ranges, and then the suspects. */
 enum {
     AT_ID = 0,
     AT_SHARD_ID = 40,
@@ -11,9 +11,10 @@ enum {
     AT_CURRENT_EPOCH = 128,
     AT_CONFIG_EPOCH = 136,
     AT_RANGE_COUNT = 144,
-    AT_SUSPECT_COUNT = 146,
-    AT_FLAGS = 148,
-    FIXED_SIZE = 149,
+    AT_REMOVED_COUNT = 146,
+    AT_SUSPECT_COUNT = 148,
+    AT_FLAGS = 150,
+    FIXED_SIZE = 151,
 };
 #define RANGE_SIZE 4 /* the first and the last slot */
 
@@ -36,7 +37,8 @@ static uint16_t ranges_append(struct text *out, const uint8_t *slots)
     return count;
 }
 
-void node_record_encode(struct text *out, const struct node_record *record, const uint8_t *slots)
+void node_record_encode(struct text *out, const struct node_record *record, const uint8_t *slots,
+                        const uint8_t *removed)
 {
     uint8_t fixed[FIXED_SIZE] = {0};
     size_t start = out->len;
@@ -51,9 +53,12 @@ void node_record_encode(struct text *out, const struct node_record *record, cons
     fixed[AT_FLAGS] = record->flags;
     append(out, fixed, sizeof(fixed));
     uint16_t range_count = slots ? ranges_append(out, slots) : 0;
+    uint16_t removed_count = removed ? ranges_append(out, removed) : 0;
     append(out, record->suspects.data, record->suspects.len);
-    if (!out->failed)
-        bus_store16((uint8_t *)out->data + start + AT_RANGE_COUNT, range_count);
+    if (out->failed)
+        return;
+    bus_store16((uint8_t *)out->data + start + AT_RANGE_COUNT, range_count);
+    bus_store16((uint8_t *)out->data + start + AT_REMOVED_COUNT, removed_count);
 }
 
 static bool ranges_are_valid(struct slice ranges)
@@ -82,7 +87,8 @@ static bool is_valid(const struct node_record *r)
                  (!r->primary_id || bus_name_valid(r->primary_id));
     bool numbers = r->version != 0 && r->version < BUS_RECORD_VERSION_LIMIT &&
                    r->current_epoch <= INT64_MAX && r->config_epoch <= INT64_MAX;
-    return names && numbers && ranges_are_valid(r->ranges) && suspects_are_valid(r->suspects);
+    return names && numbers && ranges_are_valid(r->ranges) && ranges_are_valid(r->removed) &&
+           suspects_are_valid(r->suspects);
 }
 
 bool node_record_decode(struct slice *input, struct node_record *record)
@@ -91,8 +97,9 @@ bool node_record_decode(struct slice *input, struct node_record *record)
     if (input->len < FIXED_SIZE)
         return false;
     size_t ranges_len = (size_t)bus_load16(at + AT_RANGE_COUNT) * RANGE_SIZE;
+    size_t removed_len = (size_t)bus_load16(at + AT_REMOVED_COUNT) * RANGE_SIZE;
     size_t suspects_len = (size_t)bus_load16(at + AT_SUSPECT_COUNT) * BUS_NAME_SIZE;
-    size_t len = FIXED_SIZE + ranges_len + suspects_len;
+    size_t len = FIXED_SIZE + ranges_len + removed_len + suspects_len;
     if (input->len < len)
         return false;
     *record = (struct node_record){
@@ -104,19 +111,20 @@ bool node_record_decode(struct slice *input, struct node_record *record)
         .config_epoch = bus_load64(at + AT_CONFIG_EPOCH),
         .flags = at[AT_FLAGS],
         .ranges = slice_from(at + FIXED_SIZE, ranges_len),
-        .suspects = slice_from(at + FIXED_SIZE + ranges_len, suspects_len),
+        .removed = slice_from(at + FIXED_SIZE + ranges_len, removed_len),
+        .suspects = slice_from(at + len - suspects_len, suspects_len),
         .encoded = slice_from(at, len),
     };
     *input = slice_from(at + len, input->len - len);
     return is_valid(record);
 }
 
-void node_record_slots(const struct node_record *record, uint8_t *slots)
+void node_record_slots(struct slice ranges, uint8_t *slots)
 {
     memset(slots, 0, BUS_SLOTS_SIZE);
-    for (size_t at = 0; at < record->ranges.len; at += RANGE_SIZE) {
-        unsigned last = bus_load16(record->ranges.data + at + 2);
-        for (unsigned slot = bus_load16(record->ranges.data + at); slot <= last; slot++)
+    for (size_t at = 0; at < ranges.len; at += RANGE_SIZE) {
+        unsigned last = bus_load16(ranges.data + at + 2);
+        for (unsigned slot = bus_load16(ranges.data + at); slot <= last; slot++)
             bus_slot_set(slots, slot, true);
     }
 }

@@ -14,7 +14,6 @@ enum node_record_flags {
     NODE_RECORD_RESIGNED = 1 << 3,  /* a primary that asks to be replaced */
     NODE_RECORD_CANDIDATE = 1 << 4, /* a replica that is in an election, or has just won it */
     NODE_RECORD_IN_DOUBT = 1 << 5,  /* a primary with slots that may have been replaced */
-    NODE_RECORD_TRIMMED = 1 << 6,   /* a node that passed it on has removed slots */
 };
 
 /* Only a damaged message can raise a version this far. The node then acts as if it had no record.
@@ -28,15 +27,17 @@ struct node_record {
     uint64_t current_epoch, config_epoch; /* as in a header */
     uint8_t flags;                        /* enum node_record_flags */
     struct slice ranges;                  /* its slots; for a replica, its primary's */
+    struct slice removed;                 /* further ranges, which a relaying node has taken out */
     struct slice suspects;                /* a voter's: node IDs in ascending order */
     struct slice encoded;                 /* the whole record */
 };
 
-/* Appends the record to out, or sets out->failed. The slots come from the bitmap, which may be
- * NULL, and not from record->ranges. */
-void node_record_encode(struct text *out, const struct node_record *record, const uint8_t *slots);
+/* Appends the record to out, or sets out->failed. Its ranges and removed ranges come from the two
+ * bitmaps, which may be NULL. */
+void node_record_encode(struct text *out, const struct node_record *record, const uint8_t *slots,
+                        const uint8_t *removed);
 /* Takes one record from the front of *input. Returns false if it is truncated or invalid. */
 bool node_record_decode(struct slice *input, struct node_record *record);
-/* Fills a bitmap of BUS_SLOTS_SIZE bytes. */
-void node_record_slots(const struct node_record *record, uint8_t *slots);
+/* Fills a bitmap of BUS_SLOTS_SIZE bytes from a decoded record's ranges or removed ranges. */
+void node_record_slots(struct slice ranges, uint8_t *slots);
 bool node_record_suspects(const struct node_record *record, const void *id);

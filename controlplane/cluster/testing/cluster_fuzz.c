@@ -172,7 +172,7 @@ static void records_write(struct world *w, struct bus_writer *writer)
         record.config_epoch = take(&w->in);
         record.suspects = slice_from(ids[take(&w->in) % NODES], bits & 64 ? BUS_NAME_SIZE : 0);
         slots_fill(&w->in, slots);
-        node_record_encode(&text, &record, slots);
+        node_record_encode(&text, &record, bits & 32 ? NULL : slots, bits & 32 ? slots : NULL);
     } else if (type == RECORDS_SUMS) {
         slots_fill(&w->in, slots);
         text_append(&text, (const char *)slots, 32u << bits % 7);
