@@ -18,6 +18,7 @@ HOST, FIRST_PORT = "127.0.0.1", 7000
 CLONE_NEWNET = 0x40000000
 PATIENCE_S = 180
 OWN, WITH_SECRET = "slotwire", "slotwire-secret"
+SECRET_GROUP = 10
 
 
 class Kind(NamedTuple):
@@ -60,6 +61,10 @@ class Server(Node):
         """Returns the flags of each node that this server knows."""
         return [set(line.split()[2].split(",")) for line in self.call("CLUSTER", "NODES").decode().splitlines()]
 
+    def link_count(self) -> int:
+        """Returns the number of other nodes to which this server has opened a bus link."""
+        return self.call("CLUSTER", "NODES").count(b" connected") - 1
+
     def replicates(self) -> bool:
         return b"master_link_status:up" in self.call("INFO", "replication")
 
@@ -89,8 +94,12 @@ class Cluster:
         return f"{self.kind.server} with {self.kind.size} nodes"
 
     def meet(self) -> None:
-        for node in self.nodes[1:]:
+        """With a secret, the nodes join in groups. Two CPUs cannot complete the 9,900 handshakes of 100 nodes in time."""
+        for count, node in enumerate(self.nodes[1:], start=2):
             ok(node, "CLUSTER", "MEET", HOST, FIRST_PORT)
+            if self.kind.server == WITH_SECRET and count % SECRET_GROUP == 0:
+                for member in self.nodes[:count]:
+                    within(PATIENCE_S, f"{count} nodes of {self} have their links", lambda: member.link_count() >= count - 1)
 
     def _knows_all(self, node: Server, replicas: int) -> bool:
         known = node.flags()
