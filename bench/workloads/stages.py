@@ -30,7 +30,7 @@ RULES = [
     ("Parsing", r"resp/(parse|short_command)|batch_parse"),
     ("Reply", r"resp/reply|outbuf\.c"),
     ("Command", r"dataplane/(commands|types|keyspace)/.*\.c:|/(aggregate|handler)\.c|exec/effects/.*\.c:"),
-    ("Dispatch", r"dataplane/exec/.*\.c:|dispatch/burst\.h|lcore/batch\.c|common/(users|bus)/"),
+    ("Dispatch", r"dataplane/exec/.*\.c:|dispatch/pipeline\.h|admit/pass\.h|statistics/account\.h|lcore/batch\.c|common/(users|bus)/"),
     ("Network", r"dataplane/(tcp|net)/.*\.c:|drivers/|dpdk/|:rte_|:common_ring"),
     ("Loop", r"dataplane/(lcore|session|bus)/.*\.c:|controlplane/|common/mail/"),
 ]

@@ -439,6 +439,8 @@ enum ks_room {
     KS_ROOM_NONE,  /* over maxmemory: the command gets -OOM */
 };
 enum ks_room ks_make_room(struct ks *ks, size_t bytes);
+/* Its first step, which also works under a lock. Returns false if ks_make_room() may have work. */
+bool ks_has_room(struct ks *ks, uint64_t maxmemory);
 /* Of one key, for MEMORY USAGE. [locked] */
 size_t ks_mem_usage(struct ks *ks, const struct entry *e);
 

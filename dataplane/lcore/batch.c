@@ -1,16 +1,15 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include "batch_private.h"
-#include "burst.h"
 #include "check.h"
 #include "client_stats.h"
 #include "clock.h"
 #include "command.h"
 #include "config.h"
-#include "gate_burst.h"
 #include "hot.h"
 #include "metrics.h"
 #include "park.h"
+#include "pipeline.h"
 #include "threshold.h"
 
 /* A benchmark counts cycles between these (bench/engine/engine_stages.h). */
@@ -79,22 +78,6 @@ static void heads_forget_last(struct batch *b)
     b->heads[0].last = b->heads[1].last = false;
 }
 
-/* Any command. How many have run: none where it has to wait. */
-static inline __attribute__((always_inline)) uint32_t
-batch_execute_one(struct lcore *l, struct batch *b, struct command_hint *item, bool gated)
-{
-    struct session *s = item->session;
-    if (gated)
-        gate_execute(item);
-    else
-        command_execute(s, item->argv, item->argc, item);
-    b->late |= l->worker.tsc > b->until_tsc; /* its end, or 0: nobody reads a clock for it */
-    if (likely_true(!session_is_postponed(s)))
-        return 1;
-    batch_hold(batch_input_of(b, item), item->offset);
-    return 0;
-}
-
 /* Sets the length of the next burst. Commands that are late must be parsed and prefetched again, so
  * a burst has only as many as are expected to run in time. */
 static void batch_ahead_set(struct batch *b, uint64_t commands)
@@ -141,42 +124,32 @@ static hot_noinline void batch_count_clients(const struct batch *b)
     }
 }
 
-/* gated is a constant in the usual caller, so that a node without synchronous replication does not
- * test it for each command. */
-static inline __attribute__((always_inline)) uint32_t
-batch_execute_items(struct lcore *l, struct batch *b, uint32_t from, uint32_t to, bool gated)
+static hot_inline uint32_t batch_execute_items(struct lcore *l, struct batch *b, uint32_t from,
+                                               uint32_t to)
 {
     uint32_t executed = 0;
-    const struct session *plain = NULL; /* whose last command has changed nothing of all this */
     for (uint32_t i = from; i < to;) {
         struct command_hint *item = &b->items[i];
-        struct session *s = item->session;
-        if (s != plain) {
-            if (!batch_lets_run(b, item)) {
-                i++;
-                continue;
-            }
-            if (likely_true(s != b->other))
-                burst_switch_client(&l->worker); /* all that a client has here stands in a row */
-        }
-        uint32_t served = gated ? gate_serves(item, to - i) : burst_serves(item, to - i);
-        plain = served > 0 ? s : NULL;
-        executed += served;
-        i += served;
-        if (likely_false(served == 0)) {
-            if (i + KS_VALUES_AHEAD < to)
-                command_prefetch_again(l->worker.ks, &item[KS_VALUES_AHEAD]);
-            executed += batch_execute_one(l, b, item, gated);
-            b->other = s;
+        if (!batch_lets_run(b, item)) {
             i++;
+            continue;
         }
+        if (item->session != b->last_served) /* a client's items are consecutive */
+            burst_switch_client(&l->worker);
+        b->last_served = item->session;
+        uint32_t done = pipeline_run(item, to - i);
+        b->late |= l->worker.tsc > b->until_tsc; /* the last reading of the clock, or 0 */
+        if (likely_false(done == 0))
+            batch_hold(batch_input_of(b, item), item->offset);
+        executed += done;
+        i += done;
     }
     return executed;
 }
 
 hot_noinline uint32_t batch_execute_range(struct lcore *l, uint32_t from, uint32_t to)
 {
-    return batch_execute_items(l, l->batch, from, to, l->worker.exec->burst.gated);
+    return batch_execute_items(l, l->batch, from, to);
 }
 
 static uint32_t batch_execute(struct lcore *l, struct batch *b)
@@ -186,13 +159,9 @@ static uint32_t batch_execute(struct lcore *l, struct batch *b)
         command_prefetch(b->items, b->item_count);
     BATCH_STAGE(BATCH_FOUND);
     command_burst_begin(&l->worker);
-    uint32_t executed;
-    if (likely_false(ks_hot_places(l->worker.ks)))
-        executed = batch_hot_execute(l);
-    else if (likely_false(l->worker.exec->burst.gated))
-        executed = batch_execute_range(l, 0, b->item_count);
-    else
-        executed = batch_execute_items(l, b, 0, b->item_count, false);
+    uint32_t executed = likely_false(ks_hot_places(l->worker.ks))
+                            ? batch_hot_execute(l)
+                            : batch_execute_items(l, b, 0, b->item_count);
     command_burst_end(&l->worker);
     if (likely_false(l->worker.config->client_stats_enabled))
         batch_count_clients(b);
@@ -220,7 +189,8 @@ static hot_noinline bool batch_parse_one(struct batch *b, struct batch_input *in
     switch (
         resp_parse(&s->input->parser, rest, &limits, room, BATCH_SLICES - b->slice_count, &cmd)) {
     case RESP_COMMAND:
-        batch_item_set(&b->items[b->item_count++], in, in->parsed, cmd.argv, cmd.argc, false);
+        batch_item_set(&b->items[b->item_count], in, in->parsed, cmd.argv, cmd.argc, false);
+        b->items[b->item_count++].verbatim = false;
         heads_forget_last(b);
         in->parsed += cmd.consumed;
         b->bulk |= cmd.consumed >= BULK_BYTES_MIN;

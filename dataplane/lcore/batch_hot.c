@@ -1,19 +1,18 @@
 /* Schedules the clients that mostly write to a hot slot: they run in the lcore's shift on that slot
  * (hot_slot.h), and wait for it in a queue of their own while the lcore serves other clients. */
 #include <string.h>
+#include "account.h"
 #include "batch_private.h"
-#include "burst.h"
 #include "clock.h"
 #include "cpu.h"
 #include "hot_write.h"
+#include "repl_feed.h"
 
 /* A client needs the shift if at least one in so many of its commands writes to the slot. With
  * fewer, the shift would serialise more work than it saves. */
 #define HOT_ONE_IN 3
 /* How long an lcore spins for a shift that is near. It then parses the commands again later. */
 #define SHIFT_SPIN_US 20
-
-_Static_assert(BATCH_COMMANDS <= HOT_WRITES_MAX, "a shift can take a whole burst");
 
 /* ---- which clients need a shift ---- */
 
@@ -77,24 +76,25 @@ static bool shift_begins(struct ks *ks, unsigned place)
     return true;
 }
 
-/* Executes the items that hot describes, which start at index `first`. */
-static uint32_t shift_execute(struct lcore *l, struct hot_writes *hot, uint32_t first)
+/* Executes the items from `from` to before `end` in the shift on a slot. */
+static uint32_t shift_execute(struct lcore *l, uint16_t slot, uint32_t from, uint32_t end)
 {
     struct batch *b = l->batch;
-    struct command_hint *items = &b->items[first];
+    struct command_hint *items = b->items;
     uint32_t executed = 0;
-    for (uint32_t from = 0, to; from < hot->count; from = to) {
+    hot_writes_prefetch(&items[from], end - from, slot);
+    for (uint32_t to; from < end; from = to) {
         bool may_run = !b->late && !batch_input_of(b, &items[from])->held;
-        to = from + (may_run ? hot_writes_run(hot, from, b->until_tsc) : 0);
+        to = from + (may_run ? hot_writes_run(&items[from], end - from, slot, b->until_tsc) : 0);
         executed += to - from;
         for (uint32_t i = from; i < to; i++)
             batch_input_of(b, &items[i])->served = true;
         if (to == from) {
-            for (to++; to < hot->count && !hot->commands[to].is_short;)
+            for (to++; to < end && !hot_write_may_join(&items[to], slot);)
                 to++;
-            executed += batch_execute_range(l, first + from, first + to);
+            executed += batch_execute_range(l, from, to);
         }
-        b->other = items[to - 1].session; /* it may have run a command in this burst */
+        b->last_served = items[to - 1].session;
         b->late |= l->worker.tsc > b->until_tsc;
     }
     return executed;
@@ -125,19 +125,17 @@ static uint32_t place_execute(struct lcore *l, unsigned place, uint32_t from, ui
 {
     struct batch *b = l->batch;
     struct worker *w = &l->worker;
-    struct hot_writes hot;
     bool is_next = b->resumed == place || session_queue_count(&b->waiting[place]) == 0;
-    burst_flush_stats(w);
+    timing_flush(w);
     w->tsc = 0; /* no command is charged for the wait */
     bool is_near = is_next && ks_shift_is_near(w->ks, place, clock_tsc());
-    if (is_near)
-        hot_writes_prepare(&hot, ks_hot_slot(w->ks, place), &b->items[from], to - from);
+    if (is_near && repl_is_on(w))
+        (void)repl_feed_holds(w); /* may merge, which would prolong the shift */
     if (!is_near || !shift_begins(w->ks, place)) {
         clients_wait(b, place, from, to);
         return 0;
     }
-    hot_writes_prefetch(&hot);
-    uint32_t executed = shift_execute(l, &hot, from);
+    uint32_t executed = shift_execute(l, ks_hot_slot(w->ks, place), from, to);
     ks_shift_end(w->ks, place, clock_tsc());
     return executed;
 }

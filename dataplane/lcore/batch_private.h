@@ -35,8 +35,7 @@ struct batch {
     uint64_t burst_tsc;                /* when parsing of the current burst began */
     uint32_t commands_left;            /* command budget of this iteration and its continuations */
     bool cut; /* ended at BATCH_ROUND_CHANGES; the next iteration continues it */
-    /* the last session that ran a command outside the GET and SET fast paths */
-    const struct session *other;
+    const struct session *last_served;  /* only compared */
     bool late;      /* until_tsc has passed: the remaining commands wait for the next iteration */
     bool bulk;      /* this pass has parsed a large request, or a part of one */
     uint32_t ahead; /* commands parsed before they are executed; at most ahead_max */
@@ -48,7 +47,7 @@ struct batch {
     uint32_t put_off;  /* items of this burst that wait for a shift */
 };
 
-/* again: as in struct command_hint. */
+/* For a request that short_command.h has parsed. again: as in struct command_hint. */
 static inline void batch_item_set(struct command_hint *item, const struct batch_input *in,
                                   size_t start, const struct slice *argv, uint32_t argc, bool again)
 {
@@ -58,6 +57,7 @@ static inline void batch_item_set(struct command_hint *item, const struct batch_
     item->argv = argv;
     item->argc = argc;
     item->again = again;
+    item->verbatim = true;
 }
 
 static inline struct batch_input *batch_input_of(struct batch *b, const struct command_hint *item)

@@ -6,14 +6,14 @@
 #include "aof_rewrite.h"
 #include "apply_run.h"
 #include "blocking.h"
-#include "burst.h"
 #include "channels.h"
 #include "check.h"
 #include "clock.h"
 #include "command.h"
 #include "follower.h"
 #include "gate.h"
-#include "gate_burst.h"
+#include "pipeline.h"
+#include "short_command.h"
 #include "gate_loop.h"
 #include "handler.h"
 #include "import.h"
@@ -197,15 +197,19 @@ static enum resp_result ahead_parse(struct session *s, struct slice in, struct a
     struct resp_limits limits = session_parse_limits(s);
     enum resp_result r = RESP_NOTHING;
     for (a->count = 0; a->count < AHEAD && a->parsed < in.len;) {
-        r = resp_parse(&s->input->parser, slice_from(in.data + a->parsed, in.len - a->parsed),
-                       &limits, a->room[a->count], count_of(a->room[0]), &a->last);
+        struct slice rest = slice_from(in.data + a->parsed, in.len - a->parsed);
+        struct slice *argv = a->room[a->count];
+        uint32_t argc;
+        bool verbatim = resp_parser_idle(&s->input->parser) &&
+                        short_command_parse(rest, NULL, argv, count_of(a->room[0]), &argc) > 0;
+        r = resp_parse(&s->input->parser, rest, &limits, argv, count_of(a->room[0]), &a->last);
         if (r == RESP_INVALID || r == RESP_MORE)
             break;
         a->parsed += a->last.consumed;
         if (r == RESP_NOTHING)
             continue;
         a->hints[a->count] =
-            (struct command_hint){.session = s, .argv = a->last.argv, .argc = a->last.argc};
+            (struct command_hint){.session = s, .argv = a->last.argv, .argc = a->last.argc, .verbatim = verbatim};
         a->ends[a->count++] = a->parsed;
         if (resp_parser_lends(&s->input->parser) || !limits.authenticated)
             break;
@@ -226,10 +230,8 @@ static uint32_t ahead_run(struct session *s, struct ahead *a)
         return 0;
     command_prefetch(a->hints, a->count);
     command_burst_begin(s->worker);
-    while (done < a->count && may_run(s)) {
-        burst_execute(&a->hints[done]);
-        done += !session_is_postponed(s);
-    }
+    while (done < a->count && may_run(s))
+        done += pipeline_run(&a->hints[done], a->count - done);
     command_burst_end(s->worker);
     return done;
 }

@@ -16,7 +16,7 @@ static uint8_t next_letter = 'a'; /* under the lock of SLOT_SHARED */
 
 static void on_change(void *worker, uint16_t slot)
 {
-    repl_on_change(worker, slot);
+    repl_on_change(worker);
 }
 
 static void worker_setup(struct worker *w, struct keyspace *k, unsigned id)
@@ -67,7 +67,7 @@ static void command(struct worker *w)
 {
     CHECK(repl_begin(w, false));
     ks_lock(w->ks, SLOT_SHARED);
-    repl_on_change(w, SLOT_SHARED);
+    repl_on_change(w);
     uint8_t letter = next_letter++;
     ks_unlock(w->ks, SLOT_SHARED);
     repl_ran(w, &(struct slice){&letter, 1}, 1);
@@ -116,30 +116,30 @@ static void setup_one_submitted(void)
 
 /* ---- stamps ---- */
 
-static void series_set(struct worker *w, uint16_t slot)
+static void slot_set(struct worker *w, uint16_t slot)
 {
     uint8_t letter = '-';
     const struct slice argv[] = {slice_str("SET"), slice_str("K"), {&letter, 1}};
-    repl_series_begin(w, 0);
+    repl_begin(w, false);
     ks_lock(w->ks, slot);
-    repl_on_change(w, slot);
+    repl_on_change(w);
     if (slot == SLOT_SHARED)
         letter = next_letter++;
     ks_unlock(w->ks, slot);
-    repl_series_add(w, argv);
-    (void)repl_series_end(w);
+    repl_ran(w, argv, count_of(argv));
+    (void)repl_end(w);
 }
 
 static void setup_bundle_open(void)
 {
     setup();
     repl_burst_begin(&first);
-    series_set(&first, SLOT_OWN);
+    slot_set(&first, SLOT_OWN);
 }
 
 static void first_continues_its_bundle(void)
 {
-    series_set(&first, SLOT_SHARED);
+    slot_set(&first, SLOT_SHARED);
     repl_burst_end(&first);
 }
 

@@ -9,7 +9,7 @@
 #include <stdlib.h>
 #include <cmocka.h>
 #include <pthread.h>
-#include "burst.h"
+#include "pipeline.h"
 #include "dispatch.h"
 #include "disturb.h"
 #include "qsbr.h"

@@ -9,7 +9,7 @@
 #include <stdlib.h>
 #include <cmocka.h>
 #include <pthread.h>
-#include "burst.h"
+#include "pipeline.h"
 #include "command_prefetch.h"
 #include "dispatch.h"
 #include "disturb.h"
@@ -47,11 +47,8 @@ static void burst_write(const struct writer *wr, unsigned first_key)
     }
     command_prefetch(hints, BURST);
     command_burst_begin(s->worker);
-    for (uint32_t i = 0, served; i<BURST; i += served> 0 ? served : 1) {
-        served = burst_serves(&hints[i], BURST - i);
-        if (served == 0)
-            command_execute(s, r[i].argv, 3, &hints[i]);
-    }
+    for (uint32_t i = 0; i < BURST;)
+        i += pipeline_run(&hints[i], BURST - i);
     command_burst_end(s->worker);
     session_flush(s);
 }

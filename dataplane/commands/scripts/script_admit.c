@@ -76,7 +76,7 @@ static const char *refusal_to_write(const struct call *c, bool read_only)
         return aof_refusal(c->worker->node, true);
     if (read_only)
         return "ERR Can not execute a script with write flag using *_ro command.";
-    return admit_has_replicas(c) ? NULL : "NOREPLICAS Not enough good replicas to write.";
+    return admit_has_replicas(c->worker) ? NULL : "NOREPLICAS Not enough good replicas to write.";
 }
 
 static const char *refusal(const struct call *c, uint32_t flags, bool read_only)

@@ -183,7 +183,7 @@ static void publish_as(struct call *c, bool sharded)
     struct audience a;
     if (!c->worker->node->cluster) {
         if (repl_is_on(c->worker)) /* not call_says_always(), for which all readers would wait */
-            repl_on_change(c->worker, 0);
+            repl_on_change(c->worker);
     } else if (!bus_publish_fits(pub.channel, pub.message)) {
         reply_error(c->reply, "ERR Publish message is too large for the cluster bus");
         return;

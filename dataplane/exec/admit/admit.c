@@ -444,12 +444,12 @@ static enum admit_result check_working_memory(struct call *c)
                                                                    : refuse(c, REPLY_OOM);
 }
 
-bool admit_has_replicas(const struct call *c)
+bool admit_has_replicas(const struct worker *w)
 {
-    struct repl_shared *repl = &c->worker->node->repl;
+    struct repl_shared *repl = &w->node->repl;
     int64_t good = atomic_load_explicit(&repl->good_replicas, memory_order_relaxed);
-    return good >= c->worker->config->min_replicas_to_write ||
-           c->worker->config->min_replicas_max_lag_s == 0 || repl_is_replica(repl);
+    return good >= w->config->min_replicas_to_write || w->config->min_replicas_max_lag_s == 0 ||
+           repl_is_replica(repl);
 }
 
 bool admit_is_oom(const struct call *c)
@@ -470,7 +470,7 @@ const char *admit_within(const struct call *c, bool allows_oom)
         return admit_write_refusal(c);
     if (limits & (WRITES_REFUSED | WRITES_UNWRITTEN))
         return limits & WRITES_REFUSED ? REPLY_MISCONF : aof_refusal(c->worker->node, false);
-    if (!admit_has_replicas(c))
+    if (!admit_has_replicas(c->worker))
         return REPLY_NOREPLICAS;
     const char *refusal = c->worker->node->cluster ? gate_write_refusal(c->worker) : NULL;
     if (refusal)
@@ -491,7 +491,7 @@ static enum admit_result check_replica(struct call *c)
 
 static enum admit_result check_good_replicas(struct call *c)
 {
-    return admit_has_replicas(c) || !(effective_flags(c) & CMD_WRITE) ? ADMIT_RUN
+    return admit_has_replicas(c->worker) || !(effective_flags(c) & CMD_WRITE) ? ADMIT_RUN
                                                                       : refuse(c, REPLY_NOREPLICAS);
 }
 
@@ -765,7 +765,7 @@ enum admit_result admit(struct call *c)
         return refuse(c, REPLY_NO_MULTI);
     if (likely_false(!session_is_unrestricted(s)))
         TRY(check_user(c));
-    /* Each check of the node's state needs an enum admit_check, or the fast paths would skip it. */
+    /* Each check of the node's state needs an enum admit_check, or the pass would skip it. */
     if (admit_applies(w, ADMIT_CHECK_CLUSTER)) {
         if (!is_in_own_slot(c)) {
             TRY(check_redirect(c));

@@ -31,7 +31,7 @@ const char *admit_write_refusal(const struct call *c);
 bool admit_reloads(struct node *node);
 
 /* Returns true if min-replicas-to-write is satisfied, or the node is a replica. */
-bool admit_has_replicas(const struct call *c);
+bool admit_has_replicas(const struct worker *w);
 /* Returns true if memory use exceeds maxmemory and eviction cannot help, or if the kernel refuses
  * to provide more memory. While keys can be evicted, admit() has already made a script wait for its
  * share of the eviction. */

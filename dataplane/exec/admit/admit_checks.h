@@ -1,8 +1,8 @@
-/* Which of admit()'s checks currently apply, and which of them a fast path may replace.
+/* Which of admit()'s checks currently apply, and which of them the pass (pass.h) may replace.
  *
- * admit() runs a check of the node's state only if admit_applies() returns true, and the fast paths
- * in burst.h call admit_skippable() before they run a command without admit(). Both lists below are
- * allow-lists: a new check or session flag sends every command through admit() until it is added.
+ * admit() runs a check of the node's state only if admit_applies() returns true. Both lists below
+ * are allow-lists: a new check or session flag sends every command through admit() until the pass
+ * implements it.
  *
  * Owner: the lcore. */
 #pragma once
@@ -64,33 +64,22 @@ static inline __attribute__((always_inline)) bool admit_applies(const struct wor
 
 #define ADMIT_BIT(name) (1u << ADMIT_CHECK_##name)
 
-/* These never stop a read. */
-#define ADMIT_WRITES_ONLY \
-    (ADMIT_BIT(MEMORY) | ADMIT_BIT(LOG) | ADMIT_BIT(REPLICAS) | ADMIT_BIT(EVENTS))
-
-/* The checks that may apply while a fast path runs. Each path verifies that this node owns the
- * slot, and that the user has the permission. */
-enum admit_path {
-    /* On a replica, admit_copy_is_readable() and burst_allows_gets() replace the replica's check.
-     */
-    ADMIT_PATH_GET = ADMIT_BIT(CLUSTER) | ADMIT_BIT(IS_REPLICA) | ADMIT_WRITES_ONLY,
-    /* ks_replaces_begin() and burst_sets() check memory, burst_log_begin() the log. */
-    ADMIT_PATH_SET = ADMIT_BIT(CLUSTER) | ADMIT_BIT(MEMORY) | ADMIT_BIT(LOG),
-};
+/* The checks that the pass implements. */
+#define ADMIT_SHARED_CHECKS                                                         \
+    (ADMIT_BIT(CLUSTER) | ADMIT_BIT(MEMORY) | ADMIT_BIT(LOG) | ADMIT_BIT(REPLICAS) | \
+     ADMIT_BIT(IS_REPLICA) | ADMIT_BIT(EVENTS))
 
 static inline bool admit_session_is_plain(const struct session *s)
 {
     return (s->flags & ~(uint32_t)ADMIT_PLAIN_SESSION) == 0;
 }
 
-/* Returns true if no check applies other than those that the path allows. The loop is unrolled, so
- * an allowed check costs nothing. */
-static inline __attribute__((always_inline)) bool admit_skippable(const struct worker *w,
-                                                                  enum admit_path path)
+/* Returns true if no other check applies. The loop is unrolled, so a listed check costs nothing. */
+static inline __attribute__((always_inline)) bool admit_checks_are_shared(const struct worker *w)
 {
 #pragma GCC unroll 32
     for (unsigned check = 0; check < ADMIT_CHECK_COUNT; check++) {
-        if (!(path >> check & 1) && admit_applies(w, check))
+        if (!(ADMIT_SHARED_CHECKS >> check & 1) && admit_applies(w, check))
             return false;
     }
     return true;

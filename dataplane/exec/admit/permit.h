@@ -51,22 +51,13 @@ static inline unsigned permit_key_access(uint32_t key_flags)
     return key_flags & (KEY_INSERT | KEY_DELETE | KEY_UPDATE) ? perms | RULES_WRITE : perms;
 }
 
-/* Returns the first selector of the session's user, or NULL if the client is not authenticated. */
-static inline const struct rules_fast *permit_fast_rules(const struct session *s)
-{
-    const struct users_row *row = users_row_of(users_get(), s->user, s->users_version);
-    return row && s->flags & SESSION_AUTHENTICATED ? &row->rules->fast : NULL;
-}
-
-/* The fast path for restricted users: returns true if the first selector allows this single-key
- * command (CMD_ONE_KEY). False is not a denial; the full check must follow. */
-static inline bool permit_key_fast(const struct session *s, const struct command *cmd,
+/* The fast path for restricted users: returns true if the first selector allows this command, whose
+ * only key is that of its first key specification. False is not a denial; the full check must
+ * follow. */
+static inline bool permit_key_fast(const struct rules_fast *rules, const struct command *cmd,
                                    struct slice key)
 {
-    const struct rules_fast *rules = permit_fast_rules(s);
     uint32_t key_flags = cmd->keys[0].flags;
-    if (!rules)
-        return false;
     /* A command with variable flags (SET with GET) needs at most both permissions. */
     unsigned perms =
         key_flags & KEY_VARIABLE ? RULES_READ | RULES_WRITE : permit_key_access(key_flags);
@@ -76,8 +67,12 @@ static inline bool permit_key_fast(const struct session *s, const struct command
 static inline bool permit_check_fast(const struct call *c)
 {
     const struct command *cmd = c->command;
-    return cmd->flags & CMD_ONE_KEY && c->worker->config->fast_paths &&
-           permit_key_fast(c->session, cmd, c->argv[cmd->keys[0].begin]);
+    const struct session *s = c->session;
+    if (!(cmd->flags & CMD_ONE_KEY) || !c->worker->config->fast_paths ||
+        !(s->flags & SESSION_AUTHENTICATED))
+        return false;
+    const struct users_row *row = users_row_of(users_get(), s->user, s->users_version);
+    return row && permit_key_fast(&row->rules->fast, cmd, c->argv[cmd->keys[0].begin]);
 }
 
 static inline enum permit call_permit(struct call *c, uint32_t *at)

@@ -297,7 +297,7 @@ static void test_pipelined_gets_on_a_replica(void **state)
     atomic_store(&test_node_shared(f->node)->follows, true);
     TEST_SAYS(f->client, "GET b\r\n", "-MOVED 3300 10.0.0.2:6379\r\n");
     TEST_SAYS(f->client, "READONLY\r\nGET b\r\nGET b\r\n", "+OK\r\n$1\r\n2\r\n$1\r\n2\r\n");
-    assert_non_null(burst->reader);
+    assert_true(burst->pass.is_current && burst->pass.traits & TRAIT_READS_KEY);
     TEST_SAYS(f->client, "GET b\r\nGET a\r\nSET b 3\r\n",
               "$1\r\n2\r\n-MOVED 15495 10.0.0.3:6379\r\n-MOVED 3300 10.0.0.2:6379\r\n");
 }

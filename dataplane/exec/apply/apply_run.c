@@ -2,7 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include "apply_batch.h"
-#include "burst.h"
+#include "pipeline.h"
 #include "clock.h"
 #include "dispatch.h"
 #include "park.h"
@@ -178,6 +178,7 @@ static uint32_t burst_parse(struct apply_lcore *a)
         hint->session = &a->session;
         hint->argv = argv;
         hint->again = head.again;
+        hint->verbatim = head.last; /* set only by the short parser */
         argv += hint->argc;
     }
     return count;
@@ -193,7 +194,7 @@ static void burst_run(struct apply_lcore *a, uint64_t until_tsc)
     command_burst_begin(w);
     w->ks->applying = true;
     do {
-        uint32_t sets = burst_applies_sets(&hints[done], count - done);
+        uint32_t sets = pipeline_apply_sets(&hints[done], count - done);
         if (sets == 0 && done + KS_VALUES_AHEAD < count)
             command_prefetch_again(w->ks, &hints[done + KS_VALUES_AHEAD]);
         if (sets == 0)

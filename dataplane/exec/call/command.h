@@ -183,8 +183,8 @@ struct command_claims {
 /* Commands that are let in, or refused, by rules of their own. */
 enum command_role {
     ROLE_NONE,
-    ROLE_GET, /* burst.h answers most of them … */
-    ROLE_SET, /* … and of these */
+    ROLE_GET,
+    ROLE_SET,
     ROLE_PING,
     ROLE_REPLICAOF,
     ROLE_ASKING,
@@ -193,6 +193,20 @@ enum command_role {
     ROLE_EVALSHA,
     ROLE_FCALL,
     ROLE_CLIENT_REPLY,
+};
+
+/* What the pipeline may assume about a command (pipeline.h). command_table_set() derives these from
+ * the row, and the prefetch keeps those that hold for a request. */
+enum command_traits {
+    /* A *simple* command has exactly one key, and affects nothing else that admission checks. */
+    TRAIT_READS_KEY = 1 << 0,
+    TRAIT_WRITES_KEY = 1 << 1,
+    TRAITS_SIMPLE = TRAIT_READS_KEY | TRAIT_WRITES_KEY,
+    TRAIT_SHORT = 1 << 2, /* it may join a timing group, if its request is small */
+    /* string_rows.h has a specialised handler. */
+    TRAIT_GET = 1 << 3,
+    TRAIT_SET = 1 << 4,
+    TRAITS_ALL = (1 << 5) - 1,
 };
 
 /* Which arguments are channels that a user must be allowed. */
@@ -245,6 +259,7 @@ struct command {
     const char *name;
     command_fn handler; /* NULL for containers without one of their own */
     int16_t arity;      /* as Redis counts: the name included, negative: at least */
+    uint16_t id;        /* set at start: index of its statistics */
     uint32_t flags;
     uint32_t acl;
     uint8_t role;      /* enum command_role */
@@ -253,6 +268,7 @@ struct command {
     uint8_t undo_log;  /* enum command_undo_log */
     uint8_t reveals;   /* enum command_reveals */
     uint8_t nesting;   /* enum command_nesting */
+    uint8_t traits;    /* set at start: enum command_traits */
     struct key_spec keys[KEY_SPECS_MAX];
     /* As command_keys(), where the specifications cannot describe it; NULL: they can. All keys are
      * then written. */
@@ -274,7 +290,6 @@ struct command {
     const char *const *tips; /* NULL-terminated */
     const struct command_arg *args;
     const struct command *subcommands; /* ends with .name NULL */
-    uint16_t id;                       /* set at start: index of its statistics */
     const char *full_name;             /* set at start: "get", "client|list" */
 };
 

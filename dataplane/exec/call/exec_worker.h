@@ -24,6 +24,7 @@ struct jobs;
 struct kept_replies;
 struct latency;
 struct local_expiry;
+struct rules;
 struct script_running;
 struct slots_found;
 struct slot_stats;
@@ -31,29 +32,46 @@ struct slowlog;
 struct deferred_messages;
 struct work;
 
-/* The state of the current burst: see burst.h. */
-struct burst {
-    uint32_t count; /* calls in the timing group, not yet accounted for */
-    uint32_t argc;
-    const struct command *command; /* of all calls in the group */
-    struct session *session;       /* session and argv: of the last call */
+/* Most calls in a timing group (about 2 us), unless they are in rows of GETs or SETs. */
+#define TIMING_CALLS_MAX 16
+
+/* Calls that have ended, but are not yet accounted for: see account.h. */
+struct timing_group {
+    uint32_t calls;
+    uint32_t argc; /* this and the next three fields: of the last call */
     const struct slice *argv;
-    bool open;
-    bool gated; /* commands run through gate.h */
-    /* Cached conditions of burst_gets() and burst_sets(). */
-    const struct session *reader; /* the client accepted for GETs; NULL: check the next one */
-    const struct session *writer; /* the same for SETs; at least one of the two is NULL */
-    bool fast_path_ok;     /* the node's state was checked, and no other command has run since */
-    bool set_fast_path_ok; /* the same for the additional conditions of SET */
-    const struct cluster_view *view; /* at the time of that check; NULL: not in a cluster */
+    const struct command *command;
+    struct session *session;
+    uint32_t command_count;
+    /* The distinct commands. GET and SET can join a full group, and timing_add() needs a spare. */
+    const struct command *commands[TIMING_CALLS_MAX + 3];
+};
+
+/* The shared part of admission: see pass.h. */
+struct pass {
+    bool is_current; /* false: the node's state must be checked again */
+    bool is_replica;
+    bool checks_clients;             /* even an unrestricted one needs pass_check_client() */
+    uint8_t traits;                  /* enum command_traits that the node's state allows */
     unsigned owner;                  /* the view's entry for the slots that may be served */
-    uint32_t clock;                  /* ks_clock_now() */
-    bool fresh;                      /* the current client has run only GETs since the prefetch */
-    bool unedited;                   /* no string has changed inside its entry since then */
-    bool logs;                       /* SETs go to the replication log */
-    bool large_prefetched;           /* burst_prefetch_large() has run in this burst */
-    bool amid_batch;                 /* the prefetch may have seen a part of an apply batch */
+    const struct cluster_view *view; /* NULL: not in a cluster */
+    const struct rules *rules;       /* of the current client; NULL: it is unrestricted */
+};
+
+/* The state of the current burst: see pipeline.h. */
+struct burst {
+    struct pass pass;
+    bool open;       /* a burst is running, and the fast paths are enabled */
+    bool gated;      /* commands run through gate.h */
+    bool amid_batch; /* the prefetch may have seen a part of an apply batch */
+    /* string_rows.h */
+    bool fresh;            /* the current client has run only GETs since the prefetch */
+    bool unedited;         /* no string has changed inside its entry since then */
+    bool large_prefetched; /* the chunks of the burst's large strings */
+    bool replaces_begun;   /* `replaces` is valid: only rows have run since it was set */
+    uint32_t clock;        /* ks_clock_now() */
     struct ks_replaces replaces;
+    struct timing_group timing;
 };
 
 struct exec_worker {

@@ -65,6 +65,38 @@ static const char *full_name_of(const char *parent, const char *name)
     return text;
 }
 
+/* Returns true if admit() has no check that is specific to the command, and dispatch only locks its
+ * key and calls its handler. A request is simple only if it has exactly one key. */
+static bool may_be_simple(const struct command *cmd)
+{
+    const uint32_t special = CMD_BLOCKING | CMD_MAY_REPLICATE | CMD_PROTECTED | CMD_PUBSUB |
+                             CMD_PARKS | CMD_ASKING | CMD_LOCK_ALL;
+    bool has_one_key_spec = cmd->keys[0].begin > 0 && cmd->keys[1].begin == 0 && !cmd->find_keys;
+    return has_one_key_spec && !(cmd->flags & special) && !(cmd->acl & ACL_SCRIPTING) &&
+           !cmd->subcommands && !cmd->any_key && !cmd->other_database && !cmd->flags_now;
+}
+
+/* Some commands without CMD_ONE_KEY are flagged as fast, but change the client's state, visit
+ * subscribers or reach other databases. */
+static bool is_short(const struct command *cmd)
+{
+    if (cmd->flags & CMD_ONE_KEY)
+        return cmd->flags & (CMD_FAST | CMD_LOCK_SELF);
+    return (cmd->flags & (CMD_FAST | CMD_NOSCRIPT | CMD_PUBSUB | CMD_LOCK_ALL)) == CMD_FAST;
+}
+
+static uint8_t traits_of(const struct command *cmd)
+{
+    unsigned traits = is_short(cmd) ? TRAIT_SHORT : 0;
+    if (!may_be_simple(cmd))
+        return (uint8_t)traits;
+    if (cmd->flags & CMD_WRITE)
+        traits |= TRAIT_WRITES_KEY | (cmd->role == ROLE_SET ? TRAIT_SET : 0);
+    else if (cmd->flags & CMD_READONLY)
+        traits |= TRAIT_READS_KEY | (cmd->role == ROLE_GET ? TRAIT_GET : 0);
+    return (uint8_t)traits;
+}
+
 static void command_number(struct command *cmd, const char *parent)
 {
     if (!cmd->full_name)
@@ -75,6 +107,7 @@ static void command_number(struct command *cmd, const char *parent)
         keys[1].begin == 0 && !(keys[0].flags & KEY_NOT_KEY) && abs(cmd->arity) > keys[0].begin &&
         !cmd->other_database)
         cmd->flags |= CMD_ONE_KEY;
+    cmd->traits = traits_of(cmd);
     /* Subcommand arrays are writable, like the table itself. */
     for (struct command *sub = (struct command *)(uintptr_t)cmd->subcommands; sub && sub->name;
          sub++)

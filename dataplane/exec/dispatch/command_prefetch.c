@@ -57,8 +57,9 @@ static hot_noinline void lookups_prepare(struct command_hint *hint, struct key_p
     pool->count += (uint32_t)count;
 }
 
-static hot_noinline const struct command *lookup_renamed(const struct command_hint *hint)
+static hot_noinline const struct command *lookup_renamed(struct command_hint *hint)
 {
+    hint->verbatim = false; /* the log gets the original name */
     /* The argument array belongs to the session and is writable. */
     struct slice *name = (struct slice *)(uintptr_t)hint->argv;
     return command_lookup_renamed(name, (hint->session->flags & SESSION_PRIMARY) != 0);
@@ -72,7 +73,7 @@ struct name_cache {
     const struct command *command;
 };
 
-static inline const struct command *command_of(const struct command_hint *hint,
+static inline const struct command *command_of(struct command_hint *hint,
                                                struct name_cache *before)
 {
     struct slice name = hint->argv[0];
@@ -87,6 +88,20 @@ static inline const struct command *command_of(const struct command_hint *hint,
     return found;
 }
 
+/* Returns those traits of a known command that hold for this request. A command with many arguments
+ * is time-sliced. */
+static inline uint8_t request_traits(const struct command_hint *hint)
+{
+    const struct command *cmd = hint->command;
+    uint32_t argc = hint->argc;
+    if (likely_false(!command_hint_has_key(hint)))
+        return cmd->keys[0].begin == 0 ? cmd->traits : 0;
+    if (likely_false(!command_arity_fits(cmd, argc) || argc > WORK_CHANGES_MAX))
+        return 0;
+    bool may_be_in_row = (argc == 3) | (argc == 5); /* SET without options, or with a TTL */
+    return cmd->traits & (may_be_in_row ? TRAITS_ALL : TRAITS_ALL & ~TRAIT_SET);
+}
+
 static inline void hint_fill(struct command_hint *hint, struct name_cache *before,
                              struct key_pool *pool)
 {
@@ -95,7 +110,7 @@ static inline void hint_fill(struct command_hint *hint, struct name_cache *befor
     hint->first.use = LOOKUP_NONE;
     hint->several_count = 0;
     hint->repeats_key = false;
-    hint->is_get = false;
+    hint->traits = 0;
     hint->command = cmd;
     if (likely_false(!cmd))
         return;
@@ -104,8 +119,8 @@ static inline void hint_fill(struct command_hint *hint, struct name_cache *befor
     } else if (likely_true((uint32_t)cmd->keys[0].begin < hint->argc)) {
         lookup_prepare(hint, &hint->first, (uint32_t)cmd->keys[0].begin,
                        cmd->flags & CMD_LOCK_NONE ? LOOKUP_READ : lookup_use_locked(cmd));
-        hint->is_get = cmd->role == ROLE_GET && hint->argc == 2;
     }
+    hint->traits = request_traits(hint);
 }
 
 /* Fills in the hint of a repeated GET, possibly from another client, without a name lookup. */
@@ -113,7 +128,7 @@ static inline void hint_repeat_get(struct command_hint *hint, const struct comma
                                    const _Atomic(struct ks_database) *databases)
 {
     hint->database = hint->session->database;
-    hint->is_get = true;
+    hint->traits = TRAIT_READS_KEY | TRAIT_SHORT | TRAIT_GET;
     hint->command = before->command;
     hint->first.key.name = hint->argv[1];
     hint->first.in = databases[hint->database];
@@ -125,7 +140,7 @@ static inline void hint_repeat(struct command_hint *hint, const struct command_h
                                const _Atomic(struct ks_database) *databases)
 {
     hint_repeat_get(hint, before, databases);
-    hint->is_get = false;
+    hint->traits = before->traits;
     hint->first.use = before->first.use;
     hint->several_count = 0;
     hint->repeats_key = false;
@@ -192,7 +207,7 @@ static hot_noinline void owners_prefetch(struct cluster_shared *cluster, struct 
 static inline bool lookup_is_same(const struct command_hint *a, const struct command_hint *b)
 {
     struct slice name = a->first.key.name, other = b->first.key.name;
-    return command_hint_has_key(b) && !b->is_get && a->first.use == b->first.use &&
+    return command_hint_has_key(b) && !(b->traits & TRAIT_GET) && a->first.use == b->first.use &&
            a->database == b->database && name.len == other.len &&
            bytes_equal(name.data, other.data, name.len);
 }
@@ -236,7 +251,7 @@ void command_prefetch(struct command_hint *first, uint32_t count)
     /* The previous command, if it is repeatable. GET has its own branch, with constants. */
     const struct command_hint *get = NULL, *other = NULL;
     struct key_pool pool = {.lookups = w->exec->lookups};
-    bool objects = false, only_gets = true, only_fast_paths = true;
+    bool objects = false, only_gets = true, only_rows = true;
     w->tsc = 0; /* a new burst: the first command starts its own clock */
     w->exec->burst.amid_batch = apply_pending(w) != 0;
     for (uint32_t i = 0; i < count; i++) {
@@ -250,15 +265,16 @@ void command_prefetch(struct command_hint *first, uint32_t count)
             continue;
         }
         hint_fill(hint, before, &pool);
-        get = hint->is_get && hint->command == before[1].command ? hint : NULL; /* not renamed */
-        other = !hint->is_get && is_repeatable(hint, before) ? hint : NULL;
-        if (likely_true(hint->is_get))
+        bool is_get = hint->traits & TRAIT_GET;
+        get = is_get && hint->command == before[1].command ? hint : NULL; /* not renamed */
+        other = !is_get && is_repeatable(hint, before) ? hint : NULL;
+        if (likely_true(is_get))
             continue;
         only_gets = false;
-        only_fast_paths &= hint->command && hint->command->role == ROLE_SET;
+        only_rows &= (hint->traits & TRAIT_SET) != 0;
         objects |= may_have_objects(hint);
     }
-    uint64_t repeats = only_fast_paths ? 0 : repeats_hide(first, count);
+    uint64_t repeats = only_rows ? 0 : repeats_hide(first, count);
     ks_prefetch(w->ks, &first->first, count, sizeof(*first));
     if (only_gets)
         return;

@@ -1,6 +1,6 @@
 /* Looks up all commands of a burst and their keys before the first one runs, so that the cache
  * misses overlap. The results are only hints (docs/internals/dataplane-rules.md, 11), except for
- * the GET fast path (burst.h).
+ * rows of GETs (string_rows.h).
  *
  * Owner: the lcore. */
 #pragma once

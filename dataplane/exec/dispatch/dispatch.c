@@ -4,18 +4,14 @@
 #include "admit.h"
 #include "command_prefetch.h"
 #include "blocking.h"
-#include "burst.h"
-#include "clock.h"
 #include "exec_worker.h"
 #include "hot.h"
 #include "hot_read.h"
 #include "import_session.h"
 #include "meter.h"
-#include "monitor_line.h"
 #include "park.h"
 #include "propagate.h"
 #include "reserve.h"
-#include "slowlog.h"
 #include "call_tracking.h"
 #include "upcalls.h"
 #include "work.h"
@@ -106,6 +102,20 @@ static void run_locking_many(struct call *c)
     run_locking_slots(c, slots, c->key_count);
 }
 
+/* `simple` is as for call_handle_as(). */
+static hot_inline void run_locking_one(struct call *c, const struct command_hint *simple)
+{
+    if (c->worker->node->lcore_count > 1 && command_reads_aggregate(c->command) && hot_read_run(c))
+        return;
+    uint16_t slot = c->keys[0].slot;
+    bool claimed = ks_lock(c->ks, slot);
+    if (likely_true(!claimed) || call_may_enter(c)) {
+        call_handle_as(c, simple);
+        blocking_serve(c->worker);
+    }
+    ks_unlock(c->ks, slot);
+}
+
 void command_run(struct call *c)
 {
     uint32_t lock = c->command->flags & (CMD_LOCK_KEYS | CMD_LOCK_ALL);
@@ -118,16 +128,7 @@ void command_run(struct call *c)
             /* claiming the whole keyspace is no slower than locking it */
             c->verdict = CALL_NEEDS_CLAIM;
     } else if (likely_true(c->key_count == 1)) {
-        if (command_reads_aggregate(c->command) && c->worker->node->lcore_count > 1 &&
-            hot_read_run(c))
-            return;
-        uint16_t slot = c->keys[0].slot;
-        bool claimed = ks_lock(c->ks, slot);
-        if (likely_true(!claimed) || call_may_enter(c)) {
-            call_handle(c);
-            blocking_serve(c->worker);
-        }
-        ks_unlock(c->ks, slot);
+        run_locking_one(c, NULL);
     } else if (c->key_count == 0) {
         call_handle(c);
     } else {
@@ -145,9 +146,9 @@ static void run_with_found_slots(struct call *c)
 
 /* Parks the client of a call that has not completed, unless its handler has done so. Returns false
  * if the call turns out to be complete. */
-static bool call_defer(struct call *c, size_t replied_before)
+static hot_noinline bool call_defer(struct call *c, size_t replied_before)
 {
-    burst_flush_stats(c->worker);
+    timing_flush(c->worker);
     if (c->verdict == CALL_FINDS)
         run_with_found_slots(c);
     /* Only a lock-free reader is retried. A writer has checked for claims under its lock. */
@@ -167,33 +168,80 @@ static bool call_defer(struct call *c, size_t replied_before)
     return true;
 }
 
-void command_call_account(struct call *c, size_t replied)
+/* Starts an admitted call, and returns the length of its client's output. A call that is not short
+ * is timed alone. */
+static hot_inline size_t call_begin(struct call *c, bool is_short)
 {
-    uint64_t now = clock_tsc(), cycles = now - c->worker->tsc;
-    c->worker->tsc = now;
-    burst_account(c, cycles);
-    key_costs_note(c, cycles, replied);
-    if (c->nested != NESTED_IN_SCRIPT) /* no client has sent it or receives its reply */
-        slowlog_note_call(c, replied);
+    if (!is_short)
+        timing_flush(c->worker);
+    timing_start(c->worker);
+    c->reply->failed = false;
+    return c->reply->out->len;
 }
 
-static inline __attribute__((always_inline)) void command_call(struct call *c)
+static hot_inline void call_end(struct call *c, bool is_short, size_t replied_before)
 {
-    struct worker *w = c->worker;
-    if (w->tsc == 0)
-        w->tsc = clock_tsc();
-    size_t replied_before = c->reply->out->len;
-    c->reply->failed = false;
+    if (likely_false(c->verdict != CALL_DONE || c->ks->met_claim) && call_defer(c, replied_before))
+        return;
+    call_account(c, is_short, c->reply->out->len - replied_before);
+}
+
+static hot_inline void command_call(struct call *c, bool is_short)
+{
+    size_t replied_before = call_begin(c, is_short);
     if (likely_true(c->command->flags & (CMD_LOCK_NONE | CMD_LOCK_SELF)))
         call_handle(c);
     else
         command_run(c);
     if (!c->nested)
+        blocking_serve(c->worker);
+    call_end(c, is_short, replied_before);
+}
+
+/* The specialised handlers rely on nothing else having run since their checks. */
+static inline void rows_interrupt(struct burst *b)
+{
+    b->fresh = b->replaces_begun = false;
+}
+
+hot_inline bool command_execute_simple(struct command_hint *hint, unsigned issued,
+                                       enum simple_lock lock)
+{
+    struct session *s = hint->session;
+    struct worker *w = s->worker;
+    struct call c = {
+        .worker = w,
+        .session = s,
+        .ks = w->ks,
+        .reply = &s->reply,
+        .command = hint->command,
+        .argv = hint->argv,
+        .argc = hint->argc,
+        .database = hint->database,
+        .first_key = &hint->first.key,
+        .keys = &hint->first.key,
+        .key_count = 1,
+    };
+    bool is_short = lock == SIMPLE_IN_RUN ||
+                    (hint->traits & issued & TRAIT_SHORT && command_hint_is_small(hint));
+    rows_interrupt(&w->exec->burst);
+    s->last_command = c.command->id;
+    size_t replied_before = call_begin(&c, is_short);
+    if (lock == SIMPLE_LOCKS && c.command->flags & CMD_LOCK_KEYS) {
+        run_locking_one(&c, hint);
+    } else {
+        call_handle_as(&c, hint);
         blocking_serve(w);
-    if (likely_false(c->verdict != CALL_DONE || c->ks->met_claim) && call_defer(c, replied_before))
-        return;
-    if (likely_false(!burst_counts(c, c->reply->out->len - replied_before)))
-        command_call_account(c, c->reply->out->len - replied_before);
+    }
+    if (lock == SIMPLE_IN_RUN && likely_false(c.verdict != CALL_DONE || c.ks->met_claim)) {
+        c.ks->met_claim = false;
+        if (c.verdict != CALL_DONE) {
+            outbuf_truncate(c.reply->out, c.reply->out->len - replied_before);
+            return false;
+        }
+    }
+    call_end(&c, is_short, replied_before);
+    return true;
 }
 
 void command_call_nested(struct call *c)
@@ -201,21 +249,25 @@ void command_call_nested(struct call *c)
     struct call_keys keys;
     keys_find(c, &keys, NULL);
     call_track(c);
-    command_call(c);
+    command_call(c, false);
     free(keys.allocated);
 }
 
 void command_call_keyed(struct call *c)
 {
     call_track(c);
-    command_call(c);
+    command_call(c, false);
 }
 
 /* Runs a command of a client with CLIENT TRACKING. */
-static hot_noinline void run_tracked(struct call *c)
+static hot_noinline void run_tracked(struct call *c, bool is_short)
 {
+    struct call_keys keys;
     tracked_changes_begin(c);
-    command_call_nested(c);
+    keys_find(c, &keys, NULL);
+    call_track(c);
+    command_call(c, is_short);
+    free(keys.allocated);
     tracked_changes_end(c);
 }
 
@@ -254,8 +306,9 @@ static inline bool has_many_args(const struct call *c)
 void command_execute(struct session *s, const struct slice *argv, uint32_t argc,
                      const struct command_hint *hint)
 {
-    burst_reset_fast_path(s->worker);
     struct worker *w = s->worker;
+    unsigned traits = hint ? hint->traits : 0;
+    bool is_short = traits & TRAIT_SHORT && command_hint_is_small(hint) && timing_may_group(w);
     struct call c = {
         .worker = w,
         .session = s,
@@ -268,8 +321,11 @@ void command_execute(struct session *s, const struct slice *argv, uint32_t argc,
         .asking = (s->flags & SESSION_ASKING) != 0,
         .first_key = hint ? key_for_routing(w, hint) : NULL,
     };
-    if (likely_false(w->exec->burst.count > 0 && w->exec->burst.command != c.command))
-        burst_flush_stats(w);
+    rows_interrupt(&w->exec->burst);
+    if (!(traits & TRAITS_SIMPLE))
+        w->exec->burst.pass.is_current = false;
+    if (!is_short)
+        timing_flush(w);
     if (!hint)
         w->tsc = 0;
     enum admit_result admitted = admit(&c);
@@ -278,19 +334,19 @@ void command_execute(struct session *s, const struct slice *argv, uint32_t argc,
         if (likely_false(has_many_args(&c)))
             c.verdict = CALL_NEEDS_CLAIM; /* even hashing its keys must be time-sliced */
         if (likely_false(c.verdict != CALL_DONE)) {
-            burst_flush_stats(w);
+            timing_flush(w);
             work_start(&c);
         } else {
             keys_find(&c, &keys, hint);
-            command_call(&c);
+            command_call(&c, is_short);
             w->exec->prefetched_call = NULL;
             if (likely_false(keys.allocated != NULL))
                 free(keys.allocated);
         }
     } else if (admitted == ADMIT_TRACKED && c.verdict == CALL_DONE && !has_many_args(&c)) {
-        run_tracked(&c);
+        run_tracked(&c, is_short);
     } else if (admitted == ADMIT_TRACKED) {
-        burst_flush_stats(w);
+        timing_flush(w);
         work_start(&c);
     }
     if (likely_false(s->flags &

@@ -8,12 +8,14 @@
  * NULL. If the command is postponed (park.h), the caller must leave its bytes unconsumed. */
 void command_execute(struct session *s, const struct slice *argv, uint32_t argc,
                      const struct command_hint *hint);
+/* Executes a simple command that its client's pass covers; `issued` is that pass (pass.h). In a
+ * run, it returns false, with no effect, if the command needs a claim. Otherwise it returns true,
+ * and the command may have been postponed or suspended. */
+enum simple_lock { SIMPLE_LOCKS, SIMPLE_IN_RUN /* the caller holds the slot's lock: hot_write.h */ };
+bool command_execute_simple(struct command_hint *hint, unsigned issued, enum simple_lock lock);
 /* Locks, runs and unlocks for one admitted call. The caller handles its verdict. */
 void command_run(struct call *c);
 /* Extracts the keys of an admitted call and runs it, with statistics, slow log and latency. */
 void command_call_nested(struct call *c);
 /* The same for a call that has its keys. */
 void command_call_keyed(struct call *c);
-/* Times a call that has replied so many bytes, and accounts for it together with the pending timing
- * group. */
-void command_call_account(struct call *c, size_t replied);

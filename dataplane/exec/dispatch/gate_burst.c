@@ -1,6 +1,7 @@
 #include "gate_burst.h"
 #include "gate_private.h"
 #include "hot.h"
+#include "metrics.h"
 #include "numbers.h"
 #include "park.h"
 
@@ -47,14 +48,32 @@ static hot_noinline bool held_may_run(struct gate *g, struct session *s)
     return !h->discards && (!h->first || held_replies_bytes(h) < reply_limit(s));
 }
 
-static inline bool may_run(struct gate *g, struct session *s)
+hot_inline bool gate_step_begin(struct session *s)
 {
+    struct gate *g = s->worker->exec->gate;
     if (likely_false(g->run_count == GATE_RUNS) && !is_in_run(g, s))
         gate_settle(s->worker);
-    return likely_true(!session_is_gated(s)) || held_may_run(g, s);
+    g->source.scope = SCOPE_NOTHING;
+    bool runs = likely_true(!session_is_gated(s)) || held_may_run(g, s);
+    if (likely_false(s->flags & SESSION_CLOSING))
+        return false;
+    if (likely_false(!runs)) {
+        metric_inc(sync_clients_throttled);
+        held_replies_throttle(held_replies_of(s));
+    }
+    return runs;
 }
 
-/* Returns the length of the replies to count GETs of the fast path. The result is too small if a
+bool gate_simple_admit(const struct command_hint *hint)
+{
+    struct session *s = hint->session;
+    const struct call c = {
+        .worker = s->worker, .session = s, .command = hint->command, .first_key = &hint->first.key};
+    const char *error;
+    return !gate_holds(s->worker) || gate_admit(&c, hint->command->flags, &error) == GATE_RUN;
+}
+
+/* Returns the length of the replies to a row of count GETs. The result is too small if a
  * key has expired since, so that more is held. */
 static size_t gets_reply_bytes(const struct command_hint *hint, uint32_t count)
 {
@@ -92,38 +111,23 @@ static hot_noinline void gets_note(struct gate *g, const struct command_hint *hi
     run_note(g, s, from, dependency);
 }
 
-/* Not inline, because it would cost the GETs registers. */
-static hot_noinline hot_flatten uint32_t sets_serve(struct gate *g, struct command_hint *hint,
-                                                    uint32_t count)
-{
-    struct session *s = hint->session;
-    size_t from = s->reply.out->len;
-    uint32_t sets = g->policy.refusal ? 0 : burst_sets(hint, count);
-    if (sets > 0)
-        run_note(g, s, from, repl_client_seq(s));
-    return sets;
-}
-
-hot_flatten uint32_t gate_serves(struct command_hint *hint, uint32_t count)
+hot_inline void gate_row_end(const struct command_hint *hint, uint32_t count, size_t from)
 {
     struct session *s = hint->session;
     const struct worker *w = s->worker;
     struct gate *g = w->exec->gate;
-    if (!may_run(g, s) || likely_false(!w->repl->gated || sync_refuses_reads(g->policy.refusal)))
-        return 0;
-    if (!hint->is_get)
-        return sets_serve(g, hint, count);
-    size_t from = s->reply.out->len;
-    uint32_t gets = burst_gets(hint, count);
-    if (likely_false(gets == 0))
-        return 0;
+    if (likely_false(!w->repl->gated))
+        return; /* gate_step_begin() has adopted another policy */
+    if (hint->traits & TRAIT_SET) {
+        run_note(g, s, from, repl_client_seq(s));
+        return;
+    }
     /* While other lcores write, the log's counter is contended and would not help. */
     if (!w->repl->gated_reads ||
         likely_true(!g->lags && repl_depends_on_log(w->repl->log) < g->pending_from))
         run_enter(g, s, from);
     else
-        gets_note(g, hint, gets, from);
-    return gets;
+        gets_note(g, hint, count, from);
 }
 
 /* The reply comes later. The client's earlier replies are settled first, because the rest of its
@@ -138,21 +142,9 @@ static hot_noinline void parked_note(struct worker *w, struct session *s,
     h->parked = *source;
 }
 
-void gate_execute(struct command_hint *hint)
+void gate_command_end(struct session *s, size_t from)
 {
-    struct session *s = hint->session;
     struct gate *g = s->worker->exec->gate;
-    bool runs = may_run(g, s);
-    if (s->flags & SESSION_CLOSING)
-        return;
-    if (!runs) {
-        metric_inc(sync_clients_throttled);
-        held_replies_throttle(held_replies_of(s));
-        return;
-    }
-    size_t from = s->reply.out->len;
-    g->source.scope = SCOPE_NOTHING;
-    command_execute(s, hint->argv, hint->argc, hint);
     struct reply_source source = g->source;
     if (source.scope == SCOPE_NOTHING || session_is_postponed(s))
         return;

@@ -1,21 +1,15 @@
-/* Runs a burst's commands while burst.gated is set, and notes what their replies depend on
- * (gate.h). Owner: the lcore. */
+/* The pipeline's last stage, while burst.gated is set: notes what each reply depends on (gate.h).
+ * A step is one command, or a row of GETs or SETs. `from` is the length of the client's output
+ * before the step.
+ *
+ * Owner: the lcore. */
 #pragma once
-#include "burst.h"
-#include "dispatch.h"
+#include "command_hint.h"
 
-/* Replaces burst_serves() and command_execute(). Returns the number of commands that the fast paths
- * have executed. If that is 0, call gate_execute(). */
-uint32_t gate_serves(struct command_hint *hint, uint32_t count);
-void gate_execute(struct command_hint *hint);
-
-/* Executes one command of a burst after command_prefetch(). */
-static inline void burst_execute(struct command_hint *hint)
-{
-    if (hint->session->worker->exec->burst.gated) {
-        if (gate_serves(hint, 1) == 0)
-            gate_execute(hint);
-    } else if (burst_serves(hint, 1) == 0) {
-        command_execute(hint->session, hint->argv, hint->argc, hint);
-    }
-}
+/* Returns false if the client's next command must not run, because the client has been closed, or
+ * postponed for its many held replies. */
+bool gate_step_begin(struct session *s);
+/* The gate's own admission of a simple command. Returns false if the command needs admit(). */
+bool gate_simple_admit(const struct command_hint *hint);
+void gate_row_end(const struct command_hint *hint, uint32_t count, size_t from);
+void gate_command_end(struct session *s, size_t from);

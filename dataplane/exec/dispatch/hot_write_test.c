@@ -8,7 +8,7 @@
 #include <stdio.h>
 #include <cmocka.h>
 #include <pthread.h>
-#include "burst.h"
+#include "pipeline.h"
 #include "clock.h"
 #include "dispatch.h"
 #include "hot_slot.h"
@@ -43,7 +43,7 @@ static void burst_parse(struct burst_input *in, struct test_client *client, char
         }
         at += 2;
         in->hints[i] = (struct command_hint){
-            .session = client->stream->stream.user, .argv = in->words[i], .argc = argc};
+            .session = client->stream->stream.user, .argv = in->words[i], .argc = argc, .verbatim = true};
     }
 }
 
@@ -52,17 +52,16 @@ static void burst_parse(struct burst_input *in, struct test_client *client, char
 static uint32_t burst_run(struct test_client *client, char *requests, bool in_runs)
 {
     struct burst_input in;
-    struct hot_writes hot;
+    uint16_t slot = key_slot(slice_str(KEY));
     burst_parse(&in, client, requests);
     struct session *s = in.hints[0].session;
     uint32_t joined = 0;
     for (uint32_t from = 0, i = 0; from < BURST; from = i) {
         command_prefetch(&in.hints[from], BURST - from);
         command_burst_begin(s->worker);
-        hot_writes_prepare(&hot, key_slot(slice_str(KEY)), &in.hints[from], BURST - from);
-        hot_writes_prefetch(&hot);
+        hot_writes_prefetch(&in.hints[from], BURST - from, slot);
         while (i < BURST && !(s->flags & SESSION_PARKED)) {
-            uint32_t done = in_runs ? hot_writes_run(&hot, i - from, UINT64_MAX) : 0;
+            uint32_t done = in_runs ? hot_writes_run(&in.hints[i], BURST - i, slot, UINT64_MAX) : 0;
             joined += done;
             i += done;
             if (done == 0) {

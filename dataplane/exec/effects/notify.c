@@ -109,7 +109,7 @@ static void on_miss(void *arg, const struct key *key)
 
 static void on_change(void *arg, uint16_t slot)
 {
-    repl_on_change(arg, slot);
+    repl_on_change(arg);
 }
 
 /* Expiry and eviction stop while writes are paused, because the pause waits for replicas to catch

@@ -94,20 +94,22 @@ static hot_noinline void reads_note(const struct call *c, bool logged)
     }
 }
 
-hot_flatten void call_handle_logged(struct call *c)
+/* `simple` is as for call_handle_as(). It is a constant in each caller, and removes the cases that
+ * such a command cannot have. */
+static hot_inline void handle_logged(struct call *c, const struct command_hint *simple)
 {
     struct worker *w = c->worker;
     /* One that may go on in pieces must not hold up the others' log. */
-    bool late = c->work != NULL || c->command->keys_suffice != NULL;
+    bool late = !simple && (c->work != NULL || c->command->keys_suffice != NULL);
     uint64_t placed_before = w->repl->placed_units;
-    if (likely_false(!may_share_bundle(c)))
+    if (!simple && likely_false(!may_share_bundle(c)))
         repl_share_suspend(w);
-    else if (likely_true(!c->nested))
+    else if (simple || likely_true(!c->nested))
         repl_share_resume(w, c->session);
-    bool outer = !only_reads(c->command) && repl_begin(w, late);
-    if (outer)
+    bool may_log = !only_reads(c->command), outer = may_log && repl_begin(w, late);
+    if (!simple && outer)
         w->repl->unit.keyless = command_publishes(c->command);
-    if (outer && c->paced)
+    if (!simple && outer && c->paced)
         repl_pace(w, pace, c);
     repl_runs(w, c->database);
     uint32_t oom_count = reply_oom_count;
@@ -119,10 +121,42 @@ hot_flatten void call_handle_logged(struct call *c)
         w->repl->unit.lost = true;
     if (gate_holds(w))
         gate_tell(c);
-    repl_ran(w, c->argv, c->argc);
+    if (!simple)
+        repl_ran(w, c->argv, c->argc);
+    else if (outer)
+        repl_ran_request(w, c->argv, c->argc, command_hint_request(simple));
+    else if (may_log) /* only a run on a hot slot encloses a simple command */
+        seq_note(c, repl_run_next(w, c->argv, c->argc, command_hint_request(simple)));
     if (outer)
         call_log_end(c);
     bool logged = w->repl->placed_units != placed_before;
     if ((!logged || c->key_count > 1) && repl_follows_reads(w))
         reads_note(c, logged);
+}
+
+hot_flatten void call_handle_logged(struct call *c)
+{
+    handle_logged(c, NULL);
+}
+
+hot_flatten __attribute__((nonnull)) void call_handle_simple_logged(struct call *c,
+                                                                    const struct command_hint *hint)
+{
+    handle_logged(c, hint);
+}
+
+void row_log_begin(struct session *s)
+{
+    repl_share_resume(s->worker, s);
+    (void)repl_begin(s->worker, false);
+    repl_runs(s->worker, s->database);
+}
+
+void row_log_end(const struct command_hint *hint)
+{
+    struct session *s = hint->session;
+    repl_ran_request(s->worker, hint->argv, hint->argc, command_hint_request(hint));
+    uint64_t seq = repl_end(s->worker);
+    if (seq)
+        session_wrote(s, seq);
 }

@@ -1,7 +1,7 @@
 /* Running a handler so that what it changes goes to the replication log (replication/log/repl_feed.h).
  * Owner: the lcore of the call. */
 #pragma once
-#include "command.h"
+#include "command_hint.h"
 #include "numbers.h"
 #include "keep.h"
 #include "repl_feed.h"
@@ -12,20 +12,33 @@ static inline bool command_publishes(const struct command *cmd)
     return cmd->channels == CHANNELS_FIRST;
 }
 
-/* The slow half. */
+/* The slow paths of the next two functions. */
 void call_handle_logged(struct call *c);
+void call_handle_simple_logged(struct call *c, const struct command_hint *hint);
 
-/* Runs the call's handler. */
-static inline void call_handle(struct call *c)
+/* Runs the call's handler. `simple` is the request of a client's simple command (command.h), and
+ * NULL for any other call. */
+static hot_inline void call_handle_as(struct call *c, const struct command_hint *simple)
 {
     call_keep(c);
     c->ks->writes = c->command->flags & CMD_WRITE;
     if (likely_true(!repl_is_on(c->worker)))
         c->command->handler(c);
+    else if (simple)
+        call_handle_simple_logged(c, simple);
     else
         call_handle_logged(c);
     c->ks->writes = false;
 }
+
+static inline void call_handle(struct call *c)
+{
+    call_handle_as(c, NULL);
+}
+
+/* While the log is on, these bracket a write that a specialised handler executes without a call. */
+void row_log_begin(struct session *s);
+void row_log_end(const struct command_hint *hint);
 
 /* For handlers whose command is not what replicas are to do: it was random, depends on the time, or
  * has waited. After the change, or right before it if the key has been looked up: the DEL of an

@@ -8,8 +8,7 @@
 #include <stdlib.h>
 #include <cmocka.h>
 #include <pthread.h>
-#include "burst.h"
-#include "gate_burst.h"
+#include "pipeline.h"
 #include "qsbr.h"
 #include "test_log.h"
 
@@ -89,13 +88,13 @@ static uint64_t expect_order(const char *between, const char *rest, const char *
     unsigned count = steps_parse(steps, text);
     command_prefetch(steps, count);
     command_burst_begin(s->worker);
-    burst_execute(&steps[0]);
+    pipeline_run(&steps[0], 1);
     test_stream_push(second->stream, between, strlen(between));
     pthread_t thread;
     assert_int_equal(pthread_create(&thread, NULL, second_runs, NULL), 0);
     assert_int_equal(pthread_join(thread, NULL), 0);
     for (unsigned i = 1; i < count; i++)
-        burst_execute(&steps[i]);
+        pipeline_run(&steps[i], 1);
     command_burst_end(s->worker);
     session_flush(s);
     test_node_run(node);

@@ -163,11 +163,16 @@ static void test_every_argument_length(void **state)
     }
 }
 
-static void series_set(struct worker *w, const char *value)
+static void set_log(struct worker *w, uint16_t database, const char *value)
 {
     const struct slice argv[] = {slice_str("SET"), slice_str("k"), slice_str(value)};
-    repl_on_change(w, key_slot(argv[1]));
-    repl_series_add(w, argv);
+    assert_true(repl_begin(w, false));
+    repl_runs(w, database);
+    ks_lock(w->ks, key_slot(argv[1]));
+    repl_on_change(w);
+    ks_unlock(w->ks, key_slot(argv[1]));
+    repl_ran(w, argv, count_of(argv));
+    repl_end(w);
 }
 
 /* A write barrier does not wait for commands such as INFO, which open a unit too. If that unit
@@ -182,15 +187,15 @@ static void test_log_switched_off_during_a_command(void **state)
     assert_false(w->repl->unit.open);
 }
 
-static void test_a_series_that_outgrows_its_block(void **state)
+static void test_a_bundle_that_outgrows_its_block(void **state)
 {
     struct fixture *f = *state;
     struct worker *w = test_worker(f->node, 0);
     uint64_t restarts = repl_log_restarts(w->node->repl_log);
-    repl_series_begin(w, 0);
+    repl_burst_begin(w);
     for (unsigned i = 0; i < 5000; i++)
-        series_set(w, "v");
-    repl_series_end(w);
+        set_log(w, 0, "v");
+    repl_burst_end(w);
     test_node_run(f->node);
     assert_int_equal(test_log_bytes(f->log).len, 5000 * 27);
     assert_int_equal(repl_log_restarts(w->node->repl_log), restarts);
@@ -218,13 +223,6 @@ static void test_a_burst_shares_a_bundle(void **state)
     assert_int_equal(repl_client_offset(f->c->stream->stream.user), repl_log_end(l));
 }
 
-static void series_of(struct worker *w, uint16_t database, const char *value)
-{
-    repl_series_begin(w, database);
-    series_set(w, value);
-    repl_series_end(w);
-}
-
 static void test_a_bundle_ends_at_raw_bytes_but_not_at_a_select(void **state)
 {
     struct fixture *f = *state;
@@ -232,12 +230,12 @@ static void test_a_bundle_ends_at_raw_bytes_but_not_at_a_select(void **state)
     struct repl_log *l = w->node->repl_log;
     uint64_t before = repl_log_taken(l);
     repl_burst_begin(w);
-    series_of(w, 0, "1");
-    series_of(w, 0, "2");
+    set_log(w, 0, "1");
+    set_log(w, 0, "2");
     repl_log_append(l, slice_str("*1\r\n$4\r\nPING\r\n"), REPL_SAME_DATABASE);
-    series_of(w, 0, "3");
-    series_of(w, 5, "4");
-    series_of(w, 5, "5");
+    set_log(w, 0, "3");
+    set_log(w, 5, "4");
+    set_log(w, 5, "5");
     repl_burst_end(w);
     test_node_run(f->node);
     assert_int_equal(repl_log_taken(l), before + 3);
@@ -257,7 +255,7 @@ static void test_bundles_across_blocks(void **state)
         size_t bytes = i % 7 == 6 ? i * 7919 % sizeof(value) : i;
         memset(value, 'a' + (int)(i % 26), bytes);
         value[bytes] = '\0';
-        series_of(w, 0, value);
+        set_log(w, 0, value);
         len += (size_t)snprintf(expected + len, sizeof(expected) - len,
                                 "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$%zu\r\n%s\r\n", bytes, value);
     }
@@ -281,7 +279,7 @@ static void test_a_lost_record_does_not_keep_its_block(void **state)
     repl_end(w);
     test_node_run(f->node);
     for (unsigned i = 0; i < 5000; i++) {
-        series_of(w, 0, "v");
+        set_log(w, 0, "v");
         repl_feed_run(w);
     }
     assert_int_equal(w->repl->blocks.full_bytes, 0);
@@ -688,7 +686,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_numbers_are_decimal, setup, teardown),
         cmocka_unit_test_setup_teardown(test_as_it_came, setup, teardown),
         cmocka_unit_test_setup_teardown(test_log_switched_off_during_a_command, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_a_series_that_outgrows_its_block, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_a_bundle_that_outgrows_its_block, setup, teardown),
         cmocka_unit_test_setup_teardown(test_a_burst_shares_a_bundle, setup_one_lcore, teardown),
         cmocka_unit_test_setup_teardown(test_a_bundle_ends_at_raw_bytes_but_not_at_a_select,
                                         setup_one_lcore, teardown),

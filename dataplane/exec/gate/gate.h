@@ -71,6 +71,10 @@ static inline bool gate_applies(const struct worker *w, const struct cluster_vie
 /* Returns false if the view has a policy that this lcore has not adopted yet. */
 bool gate_is_current(const struct worker *w, const struct cluster_view *view);
 
+/* If burst.gated is set: returns those of TRAITS_SIMPLE that the policy neither refuses nor
+ * postpones. */
+unsigned gate_admitted_traits(const struct worker *w);
+
 enum gate_verdict {
     GATE_RUN,
     GATE_REFUSE,

@@ -209,6 +209,14 @@ static bool waits_for_messages(const struct call *c, uint32_t flags,
            (source->scope != SCOPE_NOTHING && gate_messages_are_full(c->worker));
 }
 
+unsigned gate_admitted_traits(const struct worker *w)
+{
+    enum sync_refusal refusal = w->exec->gate->policy.refusal;
+    if (!gate_holds(w) || sync_refuses_reads(refusal))
+        return 0;
+    return refusal ? TRAIT_READS_KEY : TRAITS_SIMPLE;
+}
+
 enum gate_verdict gate_admit(const struct call *c, uint32_t flags, const char **error)
 {
     struct worker *w = c->worker;

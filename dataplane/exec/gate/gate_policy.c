@@ -101,6 +101,7 @@ static void holds_update(struct worker *w)
     bool holds = g->policy.holds || g->aof != AOF_HOLD_NONE;
     g->must_pass = true;
     w->exec->burst.gated = holds || g->policy.refusal;
+    w->exec->burst.pass.is_current = false;
     w->repl->gated_sync = g->policy.holds;
     w->repl->gated_reads = g->policy.holds || g->aof == AOF_HOLD_SYNCED;
     w->ks->on_hidden = g->policy.holds ? gate_on_hidden : NULL;

@@ -1,9 +1,8 @@
 /* Changes of the policy, refusals, and connections that end while their replies are held. */
-#include "burst.h"
-#include "gate_burst.h"
+#include "pipeline.h"
 #include "gate_loop.h"
-#include "gated_node.h"
 #include "park.h"
+#include "gated_node.h"
 
 #define ONE "$1\r\n1\r\n"
 #define TOO_FEW "NOSYNCREPLICAS Fewer replicas are in sync than min-sync-replicas requires"
@@ -203,7 +202,7 @@ static void test_postponed_refusal(void **state)
         policy->postpones = true;
         command_prefetch(&hint, 1);
         command_burst_begin(w);
-        burst_execute(&hint);
+        pipeline_run(&hint, 1);
         command_burst_end(w);
         (void)gate_run(w);
         assert_true(session_is_postponed(s));

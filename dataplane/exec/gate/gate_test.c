@@ -1,7 +1,6 @@
 /* Which replies wait, for what, and in which order. The keys a, b and c are in different slots. */
-#include "burst.h"
+#include "pipeline.h"
 #include <poll.h>
-#include "gate_burst.h"
 #include "gate_loop.h"
 #include "gated_node.h"
 #include "replicas_worker.h"
@@ -237,7 +236,7 @@ static void gets_run(struct test_client *c, const char *first, const char *secon
     command_prefetch(hints, 2);
     command_burst_begin(s->worker);
     burst_switch_client(s->worker);
-    assert_int_equal(gate_serves(hints, 2), 2);
+    assert_int_equal(pipeline_run(hints, 2), 2);
     command_burst_end(s->worker);
     session_flush(s);
     run();

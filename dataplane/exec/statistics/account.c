@@ -20,64 +20,94 @@ static uint64_t cycles_to_us(uint64_t cycles)
     return (uint64_t)((unsigned __int128)cycles * factor >> 40);
 }
 
-/* Feeds the latency histogram, the slow log and the latency monitor. If several calls were timed
- * together, the slow log and the latency monitor attribute the total to the last call. */
-static void note_duration(struct call *c, uint32_t calls, uint64_t cycles)
+/* Counts calls of one command, each of which has taken so many cycles. */
+static void calls_count(struct worker *w, const struct command *command, uint32_t calls,
+                        uint64_t cycles)
 {
-    struct worker *w = c->worker;
-    const struct config *config = w->config;
+    struct command_stats *stats = &w->exec->command_stats[command->id];
+    metric_add(commands_processed, calls);
+    stat_add(&stats->calls, calls);
+    stat_add(&stats->cycles, calls * cycles);
+    if (w->config->latency_tracking)
+        latency_sample(w, command, cycles_to_us(cycles), calls);
+}
+
+/* Feeds the slow log and the latency monitor. They attribute a timing group to its last call. */
+static void duration_note(struct call *c, uint64_t cycles)
+{
+    const struct config *config = c->worker->config;
     uint64_t us = cycles_to_us(cycles);
-    /* A division is slow, and most calls are alone or shorter than a microsecond. */
-    if (config->latency_tracking)
-        latency_sample(w, c->command, us < calls ? 0 : calls > 1 ? us / calls : us, calls);
     if (likely_false(us >= (uint64_t)config->slowlog_log_slower_than_us)) /* -1: never */
         slowlog_note(c, SLOWLOG_SLOW, us);
     if (likely_false(config->latency_monitor_threshold_ms > 0 &&
                      us >= (uint64_t)config->latency_monitor_threshold_ms * 1000))
-        latency_note(w, c->command->flags & CMD_FAST ? "fast-command" : "command", us / 1000);
+        latency_note(c->worker, c->command->flags & CMD_FAST ? "fast-command" : "command",
+                     us / 1000);
 }
 
-static void account(struct call *c, uint32_t calls, uint64_t cycles)
+static void outcome_note(struct call *c, uint64_t cycles)
 {
-    struct worker *w = c->worker;
-    struct command_stats *stats = &w->exec->command_stats[c->command->id];
-    metric_add(commands_processed, calls);
-    stat_add(&stats->calls, calls);
-    stat_add(&stats->cycles, cycles);
+    if (!c->wait)
+        monitor_show(c);
     if (likely_false(c->reply && c->reply->failed))
-        stat_add(&stats->failed, 1);
-    note_duration(c, calls, cycles);
+        stat_add(&c->worker->exec->command_stats[c->command->id].failed, 1);
+    duration_note(c, cycles);
 }
 
 void command_account(struct call *c, uint64_t cycles)
 {
-    if (!c->wait)
-        monitor_show(c);
-    account(c, 1, cycles);
+    calls_count(c->worker, c->command, 1, cycles);
+    outcome_note(c, cycles);
 }
 
-void burst_account(struct call *c, uint64_t cycles)
+/* Returns the cycles since worker->tsc, and advances that. */
+static uint64_t cycles_take(struct worker *w)
 {
-    uint32_t before = c->worker->exec->burst.count;
-    c->worker->exec->burst.count = 0;
-    if (!c->wait)
-        monitor_show(c);
-    account(c, before + 1, cycles);
+    uint64_t before = w->tsc;
+    w->tsc = clock_tsc();
+    return w->tsc - before;
 }
 
-void burst_flush_stats_slow(struct worker *w)
+/* Counts the calls of the timing group, and empties it. */
+static void group_count(struct worker *w, uint64_t cycles)
 {
-    struct burst *b = &w->exec->burst;
+    struct timing_group *g = &w->exec->burst.timing;
+    uint64_t share = g->calls > 1 ? cycles / g->calls : cycles; /* a division is slow */
+    for (uint32_t i = 0; i < g->command_count; i++) {
+        uint32_t *grouped = &w->exec->command_stats[g->commands[i]->id].grouped;
+        calls_count(w, g->commands[i], *grouped, share);
+        *grouped = 0;
+    }
+    g->calls = g->command_count = 0;
+}
+
+void timing_end(struct call *c, size_t replied)
+{
+    struct worker *w = c->worker;
+    uint64_t cycles = cycles_take(w);
+    if (timing_is_pending(w)) {
+        timing_add(c->session, c->command, c->argv, c->argc, 1);
+        group_count(w, cycles);
+    } else {
+        calls_count(w, c->command, 1, cycles);
+    }
+    outcome_note(c, cycles);
+    key_costs_note(c, cycles, replied);
+    if (c->nested != NESTED_IN_SCRIPT) /* no client has sent it or receives its reply */
+        slowlog_note_call(c, replied);
+}
+
+void timing_flush_slow(struct worker *w)
+{
+    const struct timing_group *g = &w->exec->burst.timing;
     struct call last = {.worker = w,
-                        .session = b->session,
-                        .command = b->command,
-                        .argv = b->argv,
-                        .argc = b->argc};
-    uint64_t now = clock_tsc(), cycles = now - w->tsc;
-    uint32_t calls = b->count;
-    w->tsc = now;
-    b->count = 0;
-    account(&last, calls, cycles);
+                        .session = g->session,
+                        .command = g->command,
+                        .argv = g->argv,
+                        .argc = g->argc};
+    uint64_t cycles = cycles_take(w);
+    group_count(w, cycles);
+    duration_note(&last, cycles);
 }
 
 void key_costs_add(struct call *c, const struct call_costs *costs)

@@ -1,21 +1,78 @@
 /* Charges finished commands to the statistics, the slow log, the latency monitor and their keys.
- * Consecutive short calls form a timing group (burst.h), which is charged as a whole.
+ *
+ * Reading the clock costs a tenth of a GET. Consecutive short calls, also of different commands and
+ * clients, therefore form a *timing group*, and each is charged an equal share of its duration.
  *
  * Owner: the lcore of the call. */
 #pragma once
+#include "clock.h"
 #include "key_costs.h"
+#include "monitor_line.h"
+#include "session.h"
+#include "stats.h"
+
+/* A call with a longer reply ends its timing group. */
+#define TIMING_REPLY_BYTES_MAX 1024
 
 /* Accounts for a call that has taken so many cycles in total, and shows it to MONITOR. */
 void command_account(struct call *c, uint64_t cycles);
-/* Accounts for the pending timing group, and sets worker->tsc to the current time. */
-void burst_flush_stats_slow(struct worker *w);
-/* Accounts for a call together with the pending timing group that it ends. */
-void burst_account(struct call *c, uint64_t cycles);
 
-static inline void burst_flush_stats(struct worker *w)
+/* Returns false if something needs the duration or the arguments of every call. */
+static inline bool timing_may_group(const struct worker *w)
 {
-    if (likely_false(w->exec->burst.count > 0))
-        burst_flush_stats_slow(w);
+    return w->exec->burst.open && key_costs_sinks(w) == 0 && !monitor_is_on(w) &&
+           !w->config->logs_short_commands;
+}
+
+/* Call it before a command. Its time starts at the end of the previous one, if that is known. */
+static inline void timing_start(struct worker *w)
+{
+    if (w->tsc == 0)
+        w->tsc = clock_tsc();
+}
+
+/* Adds calls of one command to the timing group. argv is that of the last call. */
+static inline void timing_add(struct session *s, const struct command *command,
+                              const struct slice *argv, uint32_t argc, uint32_t calls)
+{
+    struct exec_worker *exec = s->worker->exec;
+    struct timing_group *g = &exec->burst.timing;
+    uint32_t *grouped = &exec->command_stats[command->id].grouped;
+    g->commands[g->command_count] = command;
+    g->command_count += *grouped == 0; /* a branch would be mispredicted in a mix */
+    *grouped += calls;
+    g->calls += calls;
+    g->command = command;
+    g->session = s;
+    g->argv = argv;
+    g->argc = argc;
+}
+
+static inline bool timing_is_pending(const struct worker *w)
+{
+    return w->exec->burst.timing.calls > 0;
+}
+
+/* Ends the timing group with a call that has replied so many bytes, and sets worker->tsc to the
+ * current time. The group may be empty. */
+void timing_end(struct call *c, size_t replied);
+void timing_flush_slow(struct worker *w);
+
+/* Accounts for the timing group, if there is one, and then sets worker->tsc to the current time. */
+static inline void timing_flush(struct worker *w)
+{
+    if (timing_is_pending(w))
+        timing_flush_slow(w);
+}
+
+/* Accounts for a call that has ended. A short one joins the timing group if there is room. */
+static inline void call_account(struct call *c, bool is_short, size_t replied)
+{
+    bool has_room = c->worker->exec->burst.timing.calls < TIMING_CALLS_MAX - 1;
+    if (likely_true(is_short && has_room && replied <= TIMING_REPLY_BYTES_MAX && !c->reply->failed))
+        timing_add(c->session, c->command, c->argv, c->argc, 1);
+    else
+        timing_end(c, replied);
 }
 
 /* Charges a command that has finished. The commands of a transaction are charged individually.

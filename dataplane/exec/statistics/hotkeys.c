@@ -175,10 +175,7 @@ enum hotkeys_result hotkeys_start(struct worker *w, const struct hotkeys_options
     struct hotkeys_run *run = run_new(w, options);
     if (!run)
         return HOTKEYS_NO_MEMORY;
-    if (!latest_replace(w, run))
-        return HOTKEYS_ACTIVE;
-    w->exec->burst.open = false; /* the commands pipelined after this one count too */
-    return HOTKEYS_DONE;
+    return latest_replace(w, run) ? HOTKEYS_DONE : HOTKEYS_ACTIVE;
 }
 
 bool hotkeys_stop(struct worker *w)

@@ -1,5 +1,5 @@
 /* Per-slot command costs for CLUSTER SLOT-STATS. They are collected only with
- * cluster-slot-stats-enabled, which makes every command be timed individually (burst.h).
+ * cluster-slot-stats-enabled, which makes every command be timed individually (account.h).
  *
  * A command's CPU time, request size and reply size are charged to the slot of its first key. The
  * commands of a transaction are charged individually. Those of a script are charged to the script.

@@ -13,6 +13,7 @@ struct command_stats {
     _Atomic(uint64_t) cycles;   /* TSC cycles of those */
     _Atomic(uint64_t) rejected; /* refused before they executed */
     _Atomic(uint64_t) failed;   /* executed and replied with an error */
+    uint32_t grouped;           /* calls in the lcore's timing group; only for the owner */
 };
 
 /* One row per command id. After command_table_set(). */

@@ -72,8 +72,11 @@ static inline bool replace_at(struct ks *ks, const struct ks_replaces *r, const 
     struct entry *old = word_entry(word);
     if (likely_false(r->counts_accesses))
         clock_inherit(ks, key, swap.entry, old);
-    if (likely_false(r->notifies))
+    if (likely_false(r->notifies)) {
+        p->held = key->slot; /* the hook stamps the slot that is locked */
         ks->on_change(ks->hook_arg, key->slot);
+        p->held = NO_SLOT;
+    }
     /* The slot version is odd during the change, as in section_change(). The bucket version is
      * unchanged, because this store cannot make a reader miss a key. */
     uint32_t before = atomic_load_explicit(&slot->version, memory_order_relaxed);

@@ -15,9 +15,9 @@ _Thread_local bool (*ks_value_keeper)(struct entry *e);
 static inline const struct found *found_again(const struct ks_private *p, const struct key *key)
 {
     const struct found *f = &p->found;
-    bool same = f->entry && f->name == key->name.data && f->hash == key->hash &&
-                f->slot == key->slot &&
-                f->changes == atomic_load_explicit(&p->share->changes, memory_order_relaxed);
+    bool same = f->entry && f->hash == key->hash && f->slot == key->slot &&
+                f->changes == atomic_load_explicit(&p->share->changes, memory_order_relaxed) &&
+                (f->name == key->name.data || entry_has_key(f->entry, key->name));
     return same ? f : NULL;
 }
 

@@ -133,16 +133,22 @@ static bool credit_take(struct ks_private *p, size_t bytes)
     return true;
 }
 
+bool ks_has_room(struct ks *ks, uint64_t maxmemory)
+{
+    if (over_limit(ks, maxmemory))
+        return false;
+    ks->p->evict_credit = 0;
+    return true;
+}
+
 enum ks_room ks_make_room(struct ks *ks, size_t bytes)
 {
     const struct config *config = config_get();
     struct ks_private *p = ks->p;
     uint64_t max = config->maxmemory_bytes, freed;
     CHECK(p->held == NO_SLOT && !p->many);
-    if (!over_limit(ks, max)) {
-        p->evict_credit = 0;
+    if (ks_has_room(ks, max))
         return KS_ROOM_FREE;
-    }
     if (dropped_room_comes(ks))
         return KS_ROOM_LATER;
     if (config->maxmemory_policy == POLICY_NOEVICTION)

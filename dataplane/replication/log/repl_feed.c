@@ -5,7 +5,6 @@
 #include "hot.h"
 #include "numbers.h"
 #include "repl_pending.h"
-#include "repl_run.h"
 #include "stamp.h"
 #include "threshold.h"
 
@@ -73,14 +72,6 @@ static inline void open_after(struct repl_feed *f, uint64_t stamp, uint16_t data
 {
     if (likely_false(f->open.seq < stamp || f->open.seq < repl_log_fence(f->log)))
         open_renew(f, database);
-}
-
-/* [locked] The same for a change that depends only on this slot, which it stamps. */
-static inline void open_for_slot(struct worker *w, uint16_t slot, uint16_t database)
-{
-    _Atomic(uint64_t) *stamp = ks_stamp(w->ks->shared, slot);
-    open_after(w->repl, atomic_load_explicit(stamp, memory_order_relaxed), database);
-    atomic_store_explicit(stamp, w->repl->open.seq, memory_order_relaxed);
 }
 
 static inline void unit_take_open(struct repl_feed *f, struct repl_unit *u)
@@ -375,6 +366,25 @@ void repl_ran(struct worker *w, const struct slice *argv, uint32_t argc)
     u->told = false;
 }
 
+hot_inline void repl_ran_request(struct worker *w, const struct slice *argv, uint32_t argc,
+                                 struct slice request)
+{
+    struct repl_feed *f = w->repl;
+    struct repl_unit *u = &f->unit;
+    bool is_only_command = u->changed && !u->told && !u->in_bundle && !u->record && !u->lost;
+    uint8_t *to = NULL;
+    if (is_only_command && u->bundle.seq && request.len > 0)
+        to = repl_bundle_reserve(&f->blocks, &u->bundle, u->database, request.len);
+    if (!to) {
+        repl_ran(w, argv, argc);
+        return;
+    }
+    memcpy(to, request.data, request.len);
+    repl_bundle_extend(&f->blocks, to + request.len, 1);
+    u->in_bundle = (uint32_t)request.len;
+    u->changed = false;
+}
+
 hot_flatten uint64_t repl_end(struct worker *w)
 {
     struct repl_feed *f = w->repl;
@@ -414,50 +424,11 @@ hot_noinline static void open_add(struct repl_feed *f, uint16_t database, const 
     unit_finish(f, &unit);
 }
 
-hot_flatten void repl_series_add(struct worker *w, const struct slice *argv)
-{
-    enum { NAME_LEN = 3, COUNTS_BYTES = 64 };
-    struct repl_feed *f = w->repl;
-    struct slice key = argv[1], value = argv[2];
-    uint8_t *to = repl_bundle_reserve(&f->blocks, &f->open, f->series_database,
-                                      COUNTS_BYTES + key.len + value.len);
-    if (likely_false(!to || argv[0].len != NAME_LEN)) {
-        open_add(f, f->series_database, argv, 3);
-        return;
-    }
-    memcpy(to, "*3\r\n$3\r\n", 8);
-    memcpy(to + 8, argv[0].data, NAME_LEN);
-    to = write_line_end(to + 8 + NAME_LEN);
-    to = write_short_argument(to, key);
-    repl_bundle_extend(&f->blocks, write_short_argument(to, value), 1);
-}
-
-/* ---- runs (repl_run.h) ---- */
-
-hot_flatten size_t repl_run_encode(uint8_t *to, size_t capacity, const struct slice *argv,
-                                   uint32_t argc)
-{
-    if (command_most(argv, argc) > capacity)
-        return 0;
-    return (size_t)(command_write(&(struct repl_unit){0}, to, argv, argc) - to);
-}
-
 uint64_t repl_run_next(struct worker *w, const struct slice *argv, uint32_t argc,
-                       struct slice encoded)
+                       struct slice request)
 {
-    struct repl_feed *f = w->repl;
-    struct repl_unit *u = &f->unit;
-    bool is_verbatim = u->changed && !u->told && !u->in_bundle && !u->record && !u->lost;
-    uint8_t *to = NULL;
-    if (is_verbatim && encoded.len > 0)
-        to = repl_bundle_reserve(&f->blocks, &u->bundle, u->database, encoded.len);
-    if (likely_true(to != NULL)) {
-        memcpy(to, encoded.data, encoded.len);
-        repl_bundle_extend(&f->blocks, to + encoded.len, 1);
-        u->changed = false;
-        return u->bundle.seq;
-    }
-    repl_ran(w, argv, argc);
+    struct repl_unit *u = &w->repl->unit;
+    repl_ran_request(w, argv, argc, request);
     if (u->record || u->lost) {
         uint16_t database = u->database;
         uint64_t seq = repl_end(w);
@@ -476,7 +447,7 @@ uint64_t repl_run_next(struct worker *w, const struct slice *argv, uint32_t argc
 
 /* ---- what is propagated ---- */
 
-hot_noinline static void unit_changes(struct worker *w)
+hot_noinline hot_flatten void repl_on_change(struct worker *w)
 {
     struct repl_unit *u = &w->repl->unit;
     if (!u->open)
@@ -484,14 +455,6 @@ hot_noinline static void unit_changes(struct worker *w)
     u->changed = true;
     if (!u->bundle.seq && !u->late)
         unit_place(w, u);
-}
-
-void repl_on_change(struct worker *w, uint16_t slot)
-{
-    if (w->repl->series)
-        open_for_slot(w, slot, w->repl->series_database);
-    else
-        unit_changes(w);
 }
 
 void repl_command(struct worker *w, const struct slice *argv, uint32_t argc)
@@ -553,7 +516,7 @@ void repl_abandon(struct worker *w)
 
 void repl_always(struct worker *w)
 {
-    unit_changes(w);
+    repl_on_change(w);
     if (w->repl->gated)
         repl_pending_everything(w);
 }
@@ -697,7 +660,7 @@ bool repl_feed_run(struct worker *w)
 
 bool repl_feed_holds(struct worker *w)
 {
-    if (w->repl->submitted_bytes >= MERGE_BYTES)
+    if (w->repl->submitted_bytes >= MERGE_BYTES && !w->repl->unit.open)
         (void)feed_merge(w);
     return w->repl->behind;
 }

@@ -58,11 +58,9 @@ struct repl_feed {
     uint64_t last_seq; /* the newest bundle of this lcore or its clients */
     bool in_burst;
     bool shares; /* a bundle stays open after a unit */
-    bool series; /* repl_series_begin() */
     bool behind;
     bool merge_due; /* even if the log is crowded */
     bool crowded;   /* repl_spacing.h, until repl_feed_space() */
-    uint16_t series_database;
     uint16_t read_slot;           /* repl_read() has yet to check it … */
     const struct session *reader; /* … if this client continues; only compared */
     uint64_t placed_units;        /* counted by repl_end() */
@@ -162,23 +160,6 @@ static inline void repl_share_resume(struct worker *w, const struct session *s)
     }
 }
 
-/* A series replaces units for a client's consecutive SETs on the fast path. Call repl_series_add()
- * after each change, with a command of three arguments. No unit may be open. */
-static inline void repl_series_begin(struct worker *w, uint16_t database)
-{
-    w->repl->series = true;
-    w->repl->series_database = database;
-}
-void repl_series_add(struct worker *w, const struct slice *argv);
-/* Returns a bundle that is not older than any command of the series. */
-static inline uint64_t repl_series_end(struct worker *w)
-{
-    w->repl->series = false;
-    if (likely_false(!w->repl->shares))
-        repl_share_suspend(w);
-    return w->repl->last_seq;
-}
-
 /* After a beginning that is late: see struct repl_unit. */
 static inline void repl_pace(struct worker *w, void (*pace)(void *arg, size_t bytes), void *arg)
 {
@@ -192,13 +173,22 @@ static inline void repl_runs(struct worker *w, uint16_t database)
 }
 /* A handler has returned; argv: the command as it came. */
 void repl_ran(struct worker *w, const struct slice *argv, uint32_t argc);
+/* The same for a command that is at hand in RESP, unless `request` is empty. */
+void repl_ran_request(struct worker *w, const struct slice *argv, uint32_t argc,
+                      struct slice request);
+/* Replaces repl_ran_request() in a run: consecutive commands under one acquisition of a slot's lock
+ * (hot_slot.h). The run has one unit. Like that of EXEC, it is placed at the first change, but each
+ * command gets its own record. The reply gate must not hold the lcore's replies. Returns the
+ * sequence number of the record's bundle, or 0 if the command has no record. */
+uint64_t repl_run_next(struct worker *w, const struct slice *argv, uint32_t argc,
+                       struct slice request);
 /* Returns the sequence number of the record's bundle, or 0 if there is no record. */
 uint64_t repl_end(struct worker *w);
 /* Around a piece of a command that has its own unit: exchanges it with the lcore's. */
 void repl_unit_swap(struct worker *w, struct repl_unit *unit);
 
 /* ---- for the keyspace's hooks ---- */
-void repl_on_change(struct worker *w, uint16_t slot);
+void repl_on_change(struct worker *w);
 /* [locked] Something has happened to a key beside what the running command does, if one runs: it,
  * or a part of it, expires or is evicted. Before the change. */
 void repl_beside(struct worker *w, const struct key *key, const struct slice *argv, uint32_t argc);
@@ -236,6 +226,6 @@ static inline void repl_feed_space(const struct worker *w)
     if (likely_false(w->repl->crowded))
         repl_feed_space_slow(w->repl);
 }
-/* Before a command, with no lock held: merges now and then. True: too much waits for others;
+/* Before a command, with no lock held or in a run: merges now and then. True: too much waits for others;
  * commands that add to the log come again in the next round. */
 bool repl_feed_holds(struct worker *w);

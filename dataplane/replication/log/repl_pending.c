@@ -104,7 +104,7 @@ void repl_pending_unit(struct worker *w, uint16_t slot)
 
 void repl_pending_change(struct worker *w, uint16_t slot)
 {
-    repl_on_change(w, slot);
+    repl_on_change(w);
     repl_pending_unit(w, slot);
 }
 

@@ -2,7 +2,7 @@
 #include <string.h>
 #include "aof_resume.h"
 #include "aof_rewrite.h"
-#include "burst.h"
+#include "pipeline.h"
 #include "check.h"
 #include "cluster_view.h"
 #include "command.h"
@@ -324,6 +324,7 @@ static void burst_add(struct parsed_burst *b, struct session *s, const struct re
     item->argv = cmd->argv;
     item->argc = cmd->argc;
     item->again = again;
+    item->verbatim = b->head.last; /* set only by the short parser */
     if (cmd->argv == &b->slices[b->slice_count])
         b->slice_count += cmd->argc;
 }
@@ -389,7 +390,7 @@ static uint32_t sets_execute(struct follower *f, const struct command_hint *item
             return 0;
         count = sets;
     }
-    uint32_t done = burst_applies_sets(items, count);
+    uint32_t done = pipeline_apply_sets(items, count);
     for (uint32_t i = 0; w->node->cluster && i < done; i++)
         foreign_count(f, &items[i]);
     if (done > 0)

@@ -1,6 +1,6 @@
 /* Collects the commands of a unit, and applies them as one transaction. */
 #include <stdlib.h>
-#include "burst.h"
+#include "pipeline.h"
 #include "cluster_view.h"
 #include "dispatch.h"
 #include "log.h"

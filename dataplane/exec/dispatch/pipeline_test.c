@@ -5,10 +5,11 @@
 #include <stdint.h>
 #include <string.h>
 #include <cmocka.h>
-#include "burst.h"
+#include "pipeline.h"
 #include "clock.h"
-#include "gate_burst.h"
+#include "dispatch.h"
 #include "latency.h"
+#include "pass.h"
 #include "slowlog.h"
 #include "stats.h"
 #include "test_node.h"
@@ -41,8 +42,8 @@ static void run_by(struct test_client *sender, const char *name, const char *key
     uint64_t started = w->tsc;
     struct command_hint hint = {.session = sender->stream->stream.user, .argv = argv, .argc = 2};
     command_prefetch(&hint, 1);
-    w->tsc = w->exec->burst.count > 0 ? started : 0;
-    burst_execute(&hint);
+    w->tsc = w->exec->burst.timing.calls > 0 ? started : 0;
+    pipeline_run(&hint, 1);
 }
 
 static void run(const char *name, const char *key)
@@ -61,20 +62,20 @@ static void each_call_counts(void **state)
     uint64_t processed = metric_sum(METRIC_commands_processed);
     latency_histograms_reset(w->exec->latency);
     command_burst_begin(w);
-    for (unsigned i = 0; i < 2 * BURST_TIMED_MAX + 3; i++)
+    for (unsigned i = 0; i < 2 * TIMING_CALLS_MAX + 3; i++)
         run("strlen", "k");
-    assert_int_equal(w->exec->burst.count, 3);
-    for (unsigned i = 0; i < 2 * BURST_TIMED_MAX + 3; i++)
+    assert_int_equal(w->exec->burst.timing.calls, 3);
+    for (unsigned i = 0; i < 2 * TIMING_CALLS_MAX + 3; i++)
         run("get", "k");
-    assert_int_equal(w->exec->burst.count, 2 * BURST_TIMED_MAX + 3);
+    assert_int_equal(w->exec->burst.timing.calls, 3 + 2 * TIMING_CALLS_MAX + 3);
     command_burst_end(w);
-    assert_int_equal(totals("strlen").calls, 2 * BURST_TIMED_MAX + 3);
-    assert_int_equal(totals("get").calls, 2 * BURST_TIMED_MAX + 3);
+    assert_int_equal(totals("strlen").calls, 2 * TIMING_CALLS_MAX + 3);
+    assert_int_equal(totals("get").calls, 2 * TIMING_CALLS_MAX + 3);
     assert_int_equal(metric_sum(METRIC_commands_processed) - processed,
-                     2 * (2 * BURST_TIMED_MAX + 3));
+                     2 * (2 * TIMING_CALLS_MAX + 3));
     struct latency_summary s;
     assert_true(latency_summarise(w->exec->latency, command_lookup(slice_str("get")), &s));
-    assert_int_equal(s.count, 2 * BURST_TIMED_MAX + 3);
+    assert_int_equal(s.count, 2 * TIMING_CALLS_MAX + 3);
     latency_summary_free(&s);
 }
 
@@ -86,23 +87,23 @@ static void fast_commands_with_at_most_one_key_are_grouped(void **state)
         command_burst_begin(w);
         run(names[i], "k");
         run(names[i], "k");
-        assert_int_equal(w->exec->burst.count, strcmp(names[i], "watch") == 0 ? 0 : 2);
+        assert_int_equal(w->exec->burst.timing.calls, strcmp(names[i], "watch") == 0 ? 0 : 2);
         command_burst_end(w);
         assert_int_equal(totals(names[i]).calls, 2);
     }
 }
 
-static void another_command_flushes_the_timing_group(void **state)
+static void different_commands_share_a_group_until_a_long_one(void **state)
 {
     struct worker *w = test_worker(node, 0);
     command_burst_begin(w);
     run("get", "k");
-    run("get", "k");
     run("strlen", "k");
-    assert_int_equal(totals("get").calls, 2);
-    assert_int_equal(totals("strlen").calls, 0);
+    run("get", "k");
+    run("incr", "n");
+    assert_int_equal(w->exec->burst.timing.calls, 4);
     run("info", "commandstats");
-    assert_int_equal(totals("strlen").calls, 1);
+    assert_int_equal(totals("incr").calls, 1);
     command_burst_end(w);
     session_flush(client->stream->stream.user);
     test_node_run(node);
@@ -126,8 +127,8 @@ static void run_set_with_ttl(const char *value, const char *seconds)
     uint64_t started = w->tsc;
     struct command_hint hint = {.session = client->stream->stream.user, .argv = argv, .argc = argc};
     command_prefetch(&hint, 1);
-    w->tsc = w->exec->burst.count > 0 ? started : 0;
-    burst_execute(&hint);
+    w->tsc = w->exec->burst.timing.calls > 0 ? started : 0;
+    pipeline_run(&hint, 1);
     used = (used + argc) % (count_of(slices) - 5);
 }
 
@@ -140,16 +141,16 @@ static void run_set(const char *value)
 static void short_writes_count_together(void **state)
 {
     struct worker *w = test_worker(node, 0);
-    char value[BURST_WRITE_MAX + 2];
+    char value[REQUEST_SMALL_BYTES + 2];
     memset(value, 'v', sizeof(value) - 1);
     value[sizeof(value) - 1] = '\0';
     uint64_t before = totals("set").calls;
     command_burst_begin(w);
     run_set("1");
     run_set("2");
-    assert_int_equal(w->exec->burst.count, 2);
+    assert_int_equal(w->exec->burst.timing.calls, 2);
     run_set(value);
-    assert_int_equal(w->exec->burst.count, 0);
+    assert_int_equal(w->exec->burst.timing.calls, 0);
     assert_int_equal(totals("set").calls - before, 3);
     run_set("3");
     command_burst_end(w);
@@ -157,9 +158,9 @@ static void short_writes_count_together(void **state)
     command_burst_begin(w);
     run_set_with_ttl("1", "100");
     run_set_with_ttl("2", "100");
-    assert_int_equal(w->exec->burst.count, 2);
+    assert_int_equal(w->exec->burst.timing.calls, 2);
     run_set_with_ttl(value, "100");
-    assert_int_equal(w->exec->burst.count, 0);
+    assert_int_equal(w->exec->burst.timing.calls, 0);
     command_burst_end(w);
     assert_int_equal(totals("set").calls - before, 7);
 }
@@ -171,7 +172,7 @@ static void the_slow_log_shows_the_right_arguments(void **state)
     slowlog_clear(w, SLOWLOG_SLOW);
     command_burst_begin(w);
     run_set("1");
-    assert_int_equal(w->exec->burst.count, 1);
+    assert_int_equal(w->exec->burst.timing.calls, 1);
     w->tsc -= clock_tsc_hz();
     w->write_limits = WRITES_UNWRITTEN;
     run_set_with_ttl("2", "100");
@@ -219,10 +220,10 @@ static void a_low_slow_log_threshold_logs_every_call(void **state)
     test_node_config(node, "slowlog-log-slower-than", "0");
     slowlog_clear(w, SLOWLOG_SLOW);
     command_burst_begin(w);
-    for (unsigned i = 0; i < BURST_TIMED_MAX; i++)
+    for (unsigned i = 0; i < TIMING_CALLS_MAX; i++)
         run("get", "k");
     command_burst_end(w);
-    assert_int_equal(slowlog_len(w, SLOWLOG_SLOW), BURST_TIMED_MAX);
+    assert_int_equal(slowlog_len(w, SLOWLOG_SLOW), TIMING_CALLS_MAX);
     test_node_config(node, "slowlog-log-slower-than", "10000");
 }
 
@@ -260,7 +261,7 @@ static void a_restricted_user_is_checked_for_each_key(void **state)
     run("get", "l");
     run_by(limited, "get", "k");
     run_by(selective, "get", "k");
-    assert_int_equal(w->exec->burst.count, 3);
+    assert_int_equal(w->exec->burst.timing.calls, 3);
     run_by(limited, "get", "l");
     run_by(limited, "get", "k");
     run("get", "l");
@@ -299,45 +300,48 @@ static void an_unrestricted_user_is_cached_on_the_first_read(void **state)
     assert_true(session_is_unrestricted(other->stream->stream.user));
 }
 
-/* Returns how many of two GETs, a SET and two STRLENs took a fast path or were timed together. */
-static unsigned fast_path_commands(void)
+/* Returns the traits that the pass allows to the test's client. */
+static unsigned issued_traits(void)
 {
     struct worker *w = test_worker(node, 0);
-    unsigned count = 0;
+    struct command_hint hint = {.session = client->stream->stream.user};
     command_burst_begin(w);
-    run("get", "k");
-    run("get", "k");
-    count += w->exec->burst.reader ? w->exec->burst.count : 0;
-    run_set_with_ttl("v", NULL);
-    count += w->exec->burst.writer != NULL;
+    unsigned traits = pass_issue(&hint);
     command_burst_end(w);
-    command_burst_begin(w);
-    run("strlen", "k");
-    run("strlen", "k");
-    count += w->exec->burst.count;
-    command_burst_end(w);
-    return count;
+    return traits;
 }
 
 static void fast_paths_can_be_turned_off(void **state)
 {
-    TEST_SAYS(client, "SET w v\r\n", "+OK\r\n");
-    assert_int_equal(fast_path_commands(), 5);
+    struct worker *w = test_worker(node, 0);
+    assert_int_equal(issued_traits(), TRAITS_ALL);
     test_node_config(node, "fast-paths", "no");
-    assert_int_equal(fast_path_commands(), 0);
-    assert_int_equal(totals("get").calls, 4);
+    assert_int_equal(issued_traits(), 0);
+    command_burst_begin(w);
+    run("get", "k");
+    assert_int_equal(totals("get").calls, 1);
+    command_burst_end(w);
 }
 
 static void a_new_session_flag_turns_fast_paths_off(void **state)
 {
     struct session *s = client->stream->stream.user;
     const uint32_t unlisted = 1 << 27; /* not assigned to a flag */
-    TEST_SAYS(client, "SET w v\r\n", "+OK\r\n");
     s->flags |= unlisted;
-    assert_int_equal(fast_path_commands(), 2); /* the STRLENs, each admitted in full */
+    assert_int_equal(issued_traits(), 0);
     s->flags &= ~unlisted;
     s->flags |= SESSION_REDIRECTS; /* listed */
-    assert_int_equal(fast_path_commands(), 5);
+    assert_int_equal(issued_traits(), TRAITS_ALL);
+}
+
+static void a_feature_removes_only_the_traits_that_it_affects(void **state)
+{
+    test_node_config(node, "notify-keyspace-events", "KEA");
+    assert_int_equal(issued_traits(), TRAITS_ALL & ~TRAIT_SET);
+    test_node_config(node, "slowlog-log-slower-than", "0");
+    assert_int_equal(issued_traits(), TRAITS_SIMPLE);
+    test_node_config(node, "min-replicas-to-write", "1");
+    assert_int_equal(issued_traits(), TRAIT_READS_KEY);
 }
 
 /* In subscriber mode, RESP3 allows reads and RESP2 does not. */
@@ -381,8 +385,8 @@ static void later_reads_see_nothing_older(void **state)
     command_execute(writes->stream->stream.user, set_second, 3, NULL);
     command_execute(writes->stream->stream.user, set_first, 3, NULL);
     command_burst_begin(s->worker);
-    burst_execute(&hints[0]);
-    burst_execute(&hints[1]);
+    pipeline_run(&hints[0], 1);
+    pipeline_run(&hints[1], 1);
     command_burst_end(s->worker);
     session_flush(s);
     test_node_run(two);
@@ -413,8 +417,8 @@ static void an_edit_in_place_shows_the_writes_before_it(void **state)
         command_execute(writes->stream->stream.user, set, 3, NULL);
         command_execute(writes->stream->stream.user, edits[i], 3 + i, NULL);
         burst_switch_client(s->worker);
-        burst_execute(&hints[0]);
-        burst_execute(&hints[1]);
+        pipeline_run(&hints[0], 1);
+        pipeline_run(&hints[1], 1);
         command_burst_end(s->worker);
         session_flush(s);
         test_node_run(node);
@@ -468,7 +472,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         WITH_NODE(each_call_counts),
         WITH_NODE(fast_commands_with_at_most_one_key_are_grouped),
-        WITH_NODE(another_command_flushes_the_timing_group),
+        WITH_NODE(different_commands_share_a_group_until_a_long_one),
         WITH_NODE(short_writes_count_together),
         WITH_NODE(the_slow_log_shows_the_right_arguments),
         WITH_NODE(a_write_can_be_rejected_after_an_admitted_one),
@@ -480,10 +484,11 @@ int main(void)
         WITH_NODE(an_unrestricted_user_is_cached_on_the_first_read),
         WITH_NODE(fast_paths_can_be_turned_off),
         WITH_NODE(a_new_session_flag_turns_fast_paths_off),
+        WITH_NODE(a_feature_removes_only_the_traits_that_it_affects),
         WITH_NODE(subscribers_differ_by_their_protocol),
         WITH_NODE(repeated_keys_get_their_own_lookups),
         cmocka_unit_test(later_reads_see_nothing_older),
         WITH_NODE(an_edit_in_place_shows_the_writes_before_it),
     };
-    return cmocka_run_group_tests_name("burst", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("pipeline", tests, NULL, NULL);
 }

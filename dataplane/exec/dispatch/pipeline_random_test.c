@@ -6,12 +6,14 @@
 #include <stdint.h>
 #include <stdlib.h>
 #include <cmocka.h>
-#include "burst.h"
+#include "pipeline.h"
 #include "cluster_view.h"
 #include "dispatch.h"
 #include "hot_write.h"
 #include "metrics.h"
+#include "random_command.h"
 #include "rng.h"
+#include "short_command.h"
 #include "stats.h"
 #include "test_log.h"
 #include "test_node.h"
@@ -22,7 +24,7 @@
 #define CLIENTS 5
 #define BURSTS test_size(1000, 3000)
 #define TOGETHER 24
-#define WORDS 5
+#define WORDS 256
 /* 128 bytes: the shortest value whose length takes two bytes in an entry. */
 #define LONG_VALUE                                                     \
     "................................................................" \
@@ -145,6 +147,9 @@ static struct slice words[TOGETHER][WORDS];
 static const char *hot_key; /* writes to its slot form runs; NULL: none do */
 static unsigned hot_writes_joined;
 
+static bool from_table; /* the requests are any of data_commands() */
+static struct text texts[TOGETHER];
+
 static void words_split(struct command_hint *r, struct slice *argv, const char *line)
 {
     uint32_t argc = 0;
@@ -171,15 +176,61 @@ static void requests_make(struct rng *rng, struct test_client **clients,
     }
 }
 
-/* As in lcore/batch.c: runs the request and any that a fast path serves with it. Returns their
+/* The result of these depends on addresses, or on a random source that the test does not seed. */
+static bool is_repeatable(const struct command *cmd)
+{
+    static const char *const names[] = {"randomkey", "memory|usage"};
+    for (size_t i = 0; i < count_of(names); i++)
+        if (strcmp(cmd->full_name, names[i]) == 0)
+            return false;
+    return true;
+}
+
+/* Takes the commands in turn, so that each is covered. */
+static const struct command *command_next(unsigned *turn)
+{
+    const struct command *const *commands = data_commands();
+    do {
+        if (!commands[++*turn])
+            *turn = 0;
+    } while (!is_repeatable(commands[*turn]));
+    return commands[*turn];
+}
+
+/* Replaces most requests by RESP for commands of the table, on values of their type. A client sends
+ * several in a row. */
+static void requests_from_table(struct random_source *source, unsigned *turn,
+                                struct command_hint *requests)
+{
+    enum { PER_CLIENT = 6 };
+    const struct command *cmd = NULL;
+    for (unsigned i = 0; i < TOGETHER; i++) {
+        struct request r = {0};
+        requests[i].session = requests[i - i % PER_CLIENT].session;
+        if (i % PER_CLIENT == 0 || rng_below(&source->rng, 4) == 0)
+            cmd = command_next(turn);
+        if (i % PER_CLIENT == 0)
+            test_value_add(&r, "k", test_value_for(&source->rng, cmd), 3);
+        else if (rng_below(&source->rng, 8) > 0)
+            random_command_add(&r, source, cmd);
+        else
+            continue;
+        texts[i].len = 0;
+        request_finish(&r, &texts[i]);
+        requests[i].verbatim = short_command_parse(slice_from(texts[i].data, texts[i].len), NULL,
+                                                   words[i], WORDS, &requests[i].argc) > 0;
+        assert_true(requests[i].verbatim);
+    }
+}
+
+/* As in lcore/batch.c: runs the request and any that the pipeline takes with it. Returns their
  * number. Unless together is set, the request runs alone and without its prefetched keys. */
 static uint32_t requests_run(struct command_hint *first, uint32_t count, bool together)
 {
-    uint32_t served = together ? burst_serves(first, count) : 0;
-    if (served > 0)
-        return served;
-    command_execute(first->session, first->argv, first->argc, together ? first : NULL);
-    return 1;
+    if (!together)
+        command_execute(first->session, first->argv, first->argc, NULL);
+    uint32_t done = together ? pipeline_run(first, count) : 1;
+    return done > 0 ? done : 1; /* a postponed request is dropped */
 }
 
 static void burst_run(struct worker *w, struct command_hint *requests, bool together)
@@ -190,14 +241,12 @@ static void burst_run(struct worker *w, struct command_hint *requests, bool toge
         requests[i].again = requests[i].argc == requests[i - 1].argc &&
                             slice_equal(requests[i].argv[0], requests[i - 1].argv[0]);
     command_prefetch(requests, TOGETHER);
-    struct hot_writes hot;
     bool is_hot = together && hot_key != NULL;
     if (together)
         command_burst_begin(w);
-    if (is_hot)
-        hot_writes_prepare(&hot, key_slot(slice_str(hot_key)), requests, TOGETHER);
+    uint16_t slot = is_hot ? key_slot(slice_str(hot_key)) : 0;
     for (uint32_t i = 0; i < TOGETHER;) {
-        uint32_t joined = is_hot ? hot_writes_run(&hot, i, UINT64_MAX) : 0;
+        uint32_t joined = is_hot ? hot_writes_run(&requests[i], TOGETHER - i, slot, UINT64_MAX) : 0;
         hot_writes_joined += joined;
         if (joined > 0)
             i += joined;
@@ -300,7 +349,10 @@ static struct text run_all(uint64_t seed, enum node_kind kind, bool together)
     const uint64_t before[] = {metric_sum(METRIC_commands_processed),
                                metric_sum(METRIC_keyspace_hits),
                                metric_sum(METRIC_keyspace_misses)};
+    struct random_source source = {.keys = {"k", "{k}1", "n"}, .payload = slice_str("none")};
+    unsigned turn = 0;
     rng_seed(&rng, seed);
+    rng_seed(&source.rng, seed);
     for (unsigned i = 0; i < CLIENTS; i++)
         clients[i] = test_connect(node, 0);
     TEST_SAYS(clients[0], "ACL SETUSER ann on >a ~k +@all\r\n", "+OK\r\n");
@@ -310,6 +362,9 @@ static struct text run_all(uint64_t seed, enum node_kind kind, bool together)
     for (unsigned i = 0; i < BURSTS; i++) {
         node_mutate(&rng, node, in_cluster ? &cluster : NULL);
         requests_make(&rng, clients, requests);
+        source.now_ms = test_worker(node, 0)->now_ms;
+        if (from_table)
+            requests_from_table(&source, &turn, requests);
         burst_run(test_worker(node, 0), requests, together);
         test_node_run(node);
         test_node_advance(node, 1);
@@ -368,12 +423,23 @@ static void runs_on_a_hot_slot_make_no_difference(void **state)
     hot_key = NULL;
 }
 
+static void every_data_command_is_the_same_in_the_pipeline(void **state)
+{
+    from_table = true;
+    for (enum node_kind kind = PLAIN; kind <= LOGGED; kind++)
+        make_no_difference(kind);
+    from_table = false;
+    for (unsigned i = 0; i < TOGETHER; i++)
+        free(texts[i].data);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(bursts_make_no_difference),
         cmocka_unit_test(bursts_make_no_difference_in_a_cluster),
+        cmocka_unit_test(every_data_command_is_the_same_in_the_pipeline),
         cmocka_unit_test(runs_on_a_hot_slot_make_no_difference),
         cmocka_unit_test(bursts_make_no_difference_to_the_replication_log)};
-    return cmocka_run_group_tests_name("burst_random", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("pipeline_random", tests, NULL, NULL);
 }
