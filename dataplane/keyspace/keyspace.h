@@ -38,6 +38,9 @@ struct key {
     struct slice name;
     uint64_t hash;
     uint16_t slot;
+    /* 1 + the index at which ks_prefetch() has found the key in its bucket, or 0. It is only a
+     * hint, which a lookup tries first. */
+    uint8_t seen_at;
 };
 
 /* The slots of a database: first to first + mask. */
@@ -170,8 +173,9 @@ void ks_prefetch_bucket(const struct ks *ks, const struct key *key);
  * at one instant, with no part of an EXEC: also for ks_prefetched_value(). */
 const struct entry *ks_prefetch_entry(const struct ks *ks, const struct key *key);
 /* The object of an entry that may be an aggregate; then what its first word points to, which in all
- * types is where its elements begin. (An object that was stored once goes by the retire queue.) */
-void ks_prefetch_object(const struct entry *e);
+ * types is where its elements begin. (An object that was stored once goes by the retire queue.) The
+ * first returns true if the object is outside the entry; otherwise the second does nothing. */
+bool ks_prefetch_object(const struct entry *e);
 void ks_prefetch_elements(const struct entry *e);
 
 /* ---- reading ---- */

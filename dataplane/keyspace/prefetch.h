@@ -16,10 +16,9 @@ enum ks_lookup_use {
 };
 
 struct ks_lookup {
-    struct key key;        /* input: name; output: hash and slot */
+    struct key key;        /* input: name; output: the other fields */
     struct ks_database in; /* input */
     uint8_t use;           /* input: enum ks_lookup_use */
-    uint8_t at; /* index of seen in its bucket; useful if that is the head of its chain */
     /* The key's probable entry (the name was not compared), or NULL. It was in the index at an
      * instant when no multi-key write was in progress in the slot. */
     const struct entry *seen;

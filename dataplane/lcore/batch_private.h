@@ -35,7 +35,7 @@ struct batch {
     uint64_t burst_tsc;                /* when parsing of the current burst began */
     uint32_t commands_left;            /* command budget of this iteration and its continuations */
     bool cut; /* ended at BATCH_ROUND_CHANGES; the next iteration continues it */
-    const struct session *last_served;  /* only compared */
+    const struct session *last_served; /* only compared */
     bool late;      /* until_tsc has passed: the remaining commands wait for the next iteration */
     bool bulk;      /* this pass has parsed a large request, or a part of one */
     uint32_t ahead; /* commands parsed before they are executed; at most ahead_max */

@@ -303,11 +303,11 @@ static struct key key_named(struct script_run *run, const struct call *call, str
         return call_key(call, name);
     const struct key *next = &first[run->declared.next];
     if (slice_equal(name, next->name))
-        return (struct key){name, next->hash, next->slot};
+        return (struct key){.name = name, .hash = next->hash, .slot = next->slot};
     if (run->tag_end == 0)
         run->tag_end = tag_end_of(first->name);
     if (run->tag_end <= name.len && memcmp(name.data, first->name.data, run->tag_end) == 0)
-        return (struct key){name, key_hash(name), first->slot};
+        return (struct key){.name = name, .hash = key_hash(name), .slot = first->slot};
     return call_key(call, name);
 }
 

@@ -208,8 +208,8 @@ static enum resp_result ahead_parse(struct session *s, struct slice in, struct a
         a->parsed += a->last.consumed;
         if (r == RESP_NOTHING)
             continue;
-        a->hints[a->count] =
-            (struct command_hint){.session = s, .argv = a->last.argv, .argc = a->last.argc, .verbatim = verbatim};
+        a->hints[a->count] = (struct command_hint){
+            .session = s, .argv = a->last.argv, .argc = a->last.argc, .verbatim = verbatim};
         a->ends[a->count++] = a->parsed;
         if (resp_parser_lends(&s->input->parser) || !limits.authenticated)
             break;

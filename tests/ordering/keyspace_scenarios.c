@@ -27,7 +27,7 @@ static int results[2];
 static struct key key_new(const char *text, uint16_t slot)
 {
     struct slice name = slice_str(text);
-    return (struct key){name, key_hash(name), slot};
+    return (struct key){.name = name, .hash = key_hash(name), .slot = slot};
 }
 
 static void put(struct ks *ks, const struct key *key, uint8_t value)

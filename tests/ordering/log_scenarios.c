@@ -145,7 +145,8 @@ static void first_continues_its_bundle(void)
 
 static struct key shared_key(void)
 {
-    return (struct key){slice_str("K"), key_hash(slice_str("K")), SLOT_SHARED};
+    return (struct key){
+        .name = slice_str("K"), .hash = key_hash(slice_str("K")), .slot = SLOT_SHARED};
 }
 
 static void put(struct worker *w, uint8_t letter)

@@ -491,8 +491,9 @@ static enum admit_result check_replica(struct call *c)
 
 static enum admit_result check_good_replicas(struct call *c)
 {
-    return admit_has_replicas(c->worker) || !(effective_flags(c) & CMD_WRITE) ? ADMIT_RUN
-                                                                      : refuse(c, REPLY_NOREPLICAS);
+    return admit_has_replicas(c->worker) || !(effective_flags(c) & CMD_WRITE)
+               ? ADMIT_RUN
+               : refuse(c, REPLY_NOREPLICAS);
 }
 
 /* The UNSUBSCRIBE commands, RESET, QUIT, and EXEC, which may contain them. */

@@ -65,7 +65,7 @@ static inline __attribute__((always_inline)) bool admit_applies(const struct wor
 #define ADMIT_BIT(name) (1u << ADMIT_CHECK_##name)
 
 /* The checks that the pass implements. */
-#define ADMIT_SHARED_CHECKS                                                         \
+#define ADMIT_SHARED_CHECKS                                                          \
     (ADMIT_BIT(CLUSTER) | ADMIT_BIT(MEMORY) | ADMIT_BIT(LOG) | ADMIT_BIT(REPLICAS) | \
      ADMIT_BIT(IS_REPLICA) | ADMIT_BIT(EVENTS))
 

@@ -40,6 +40,8 @@ static inline unsigned pass_issue(const struct command_hint *hint)
 /* Returns true if the node serves the command's slot, and the user may run it on that key. */
 static inline bool pass_covers_key(const struct pass *p, const struct command_hint *hint)
 {
+    if (((uintptr_t)p->view | (uintptr_t)p->rules) == 0)
+        return true;
     return (!p->view || cluster_view_entry(p->view, hint->first.key.slot) == p->owner) &&
            (likely_true(!p->rules) || pass_permits(p->rules, hint));
 }

@@ -25,7 +25,7 @@ struct command_hint {
     const struct ks_lookup *several;
     uint32_t several_count;
     uint16_t database; /* the client's database at the time of the prefetch */
-    bool repeats_key; /* its one key is that of the previous command; not valid for a GET */
+    bool repeats_key;  /* its one key is that of the previous command; not valid for a GET */
 };
 
 static inline bool command_hint_has_key(const struct command_hint *hint)

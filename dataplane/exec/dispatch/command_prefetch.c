@@ -73,8 +73,7 @@ struct name_cache {
     const struct command *command;
 };
 
-static inline const struct command *command_of(struct command_hint *hint,
-                                               struct name_cache *before)
+static inline const struct command *command_of(struct command_hint *hint, struct name_cache *before)
 {
     struct slice name = hint->argv[0];
     before += hint->argc == 2;
@@ -169,20 +168,29 @@ static bool may_have_objects(const struct command_hint *hint)
     return hint->command && hint->command->acl & ACL_AGGREGATES;
 }
 
-static hot_noinline void objects_prefetch(struct command_hint *first, uint32_t count,
-                                          void (*prefetch)(const struct entry *e))
+/* Returns true if prefetch() has returned true for any entry. */
+static hot_noinline bool objects_prefetch(struct command_hint *first, uint32_t count,
+                                          bool (*prefetch)(const struct entry *e))
 {
+    bool any = false;
     for (uint32_t i = 0; i < count; i++) {
         const struct command_hint *hint = &first[i];
         if (!may_have_objects(hint) || hint->repeats_key)
             continue;
         if (hint->first.seen)
-            prefetch(hint->first.seen);
+            any |= prefetch(hint->first.seen);
         for (uint32_t key = 0; key < hint->several_count; key++) {
             if (hint->several[key].seen)
-                prefetch(hint->several[key].seen);
+                any |= prefetch(hint->several[key].seen);
         }
     }
+    return any;
+}
+
+static bool elements_prefetch(const struct entry *e)
+{
+    ks_prefetch_elements(e);
+    return true;
 }
 
 /* The cluster view's table of slot owners does not stay in the cache either. */
@@ -286,11 +294,11 @@ void command_prefetch(struct command_hint *first, uint32_t count)
         ks_cut_prefetch(w->ks, &first->first, count, sizeof(*first));
     if (w->node->cluster)
         owners_prefetch(w->node->cluster, first, count);
-    if (objects) {
-        objects_prefetch(first, count, ks_prefetch_object);
-        objects_prefetch(first, count, ks_prefetch_elements);
-    }
+    /* Small aggregates are inside their entries, and need no further pass. */
+    bool has_outside_objects = objects && objects_prefetch(first, count, ks_prefetch_object);
+    if (has_outside_objects)
+        (void)objects_prefetch(first, count, elements_prefetch);
     repeats_restore(first, repeats);
-    if (objects)
+    if (has_outside_objects)
         member_prefetch(first, count);
 }

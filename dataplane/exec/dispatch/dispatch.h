@@ -11,7 +11,10 @@ void command_execute(struct session *s, const struct slice *argv, uint32_t argc,
 /* Executes a simple command that its client's pass covers; `issued` is that pass (pass.h). In a
  * run, it returns false, with no effect, if the command needs a claim. Otherwise it returns true,
  * and the command may have been postponed or suspended. */
-enum simple_lock { SIMPLE_LOCKS, SIMPLE_IN_RUN /* the caller holds the slot's lock: hot_write.h */ };
+enum simple_lock {
+    SIMPLE_LOCKS,
+    SIMPLE_IN_RUN /* the caller holds the slot's lock: hot_write.h */
+};
 bool command_execute_simple(struct command_hint *hint, unsigned issued, enum simple_lock lock);
 /* Locks, runs and unlocks for one admitted call. The caller handles its verdict. */
 void command_run(struct call *c);

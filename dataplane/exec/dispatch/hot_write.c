@@ -21,7 +21,7 @@ void hot_writes_prefetch(struct command_hint *first, uint32_t count, uint16_t sl
             continue;
         if (last && last->key.hash == lookup->key.hash) {
             lookup->seen = last->seen;
-            lookup->at = last->at;
+            lookup->key.seen_at = last->key.seen_at;
             continue;
         }
         (void)ks_lookup_refresh(hint->session->worker->ks, lookup, 1, 0);

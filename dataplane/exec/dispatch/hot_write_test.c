@@ -42,8 +42,10 @@ static void burst_parse(struct burst_input *in, struct test_client *client, char
             at += 2 + len;
         }
         at += 2;
-        in->hints[i] = (struct command_hint){
-            .session = client->stream->stream.user, .argv = in->words[i], .argc = argc, .verbatim = true};
+        in->hints[i] = (struct command_hint){.session = client->stream->stream.user,
+                                             .argv = in->words[i],
+                                             .argc = argc,
+                                             .verbatim = true};
     }
 }
 

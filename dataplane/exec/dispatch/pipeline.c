@@ -42,7 +42,7 @@ static inline uint32_t row_account(const struct command_hint *first, uint32_t do
     return done;
 }
 
-static hot_noinline hot_flatten bool set_run_logged(const struct command_hint *hint)
+static hot_inline bool set_run_logged(const struct command_hint *hint)
 {
     row_log_begin(hint->session);
     bool stored = string_row_set(hint);
@@ -50,26 +50,41 @@ static hot_noinline hot_flatten bool set_run_logged(const struct command_hint *h
     return stored;
 }
 
-/* Runs an admitted SET, and those after it that the pass covers. A replication stream has none.
- * Replacing a string takes no memory under maxmemory, so only write_limits can end the row. */
-static inline uint32_t sets_run(const struct pass *pass, const struct command_hint *hint,
-                                uint32_t count)
+/* `logs` is a constant in each caller. Replacing a string takes no memory under maxmemory, so of
+ * the checks for writes only write_limits can end the row. */
+static hot_inline uint32_t sets_store(const struct pass *pass, const struct command_hint *first,
+                                      uint32_t count, bool logs)
 {
-    struct session *s = hint->session;
-    struct worker *w = s->worker;
-    bool logs = repl_is_on(w);
-    uint32_t done = 0;
-    if (!string_row_begin_sets(hint, logs))
-        return 0;
+    const struct session *s = first->session;
+    const struct worker *w = s->worker;
+    const struct command_hint *hint = first, *end = first + count;
     while (logs ? set_run_logged(hint) : string_row_set(hint)) {
-        if (done + KS_REPLACES_AHEAD < count)
+        if (end - hint > KS_REPLACES_AHEAD)
             ks_prefetch_again(w->ks, &hint[KS_REPLACES_AHEAD].first);
-        hint++;
-        if (++done == count || hint->session != s || !hint->again || !hint->first.seen ||
-            w->write_limits || (pass && !pass_covers_key(pass, hint)))
+        if (++hint == end || hint->session != s || !hint->again || w->write_limits ||
+            !pass_covers_key(pass, hint))
             break;
     }
-    string_row_end_sets(s, done);
+    return (uint32_t)(hint - first);
+}
+
+static hot_noinline hot_flatten uint32_t sets_store_logged(const struct pass *pass,
+                                                           const struct command_hint *first,
+                                                           uint32_t count)
+{
+    return sets_store(pass, first, count, true);
+}
+
+/* Runs an admitted SET, and those after it that the pass covers. */
+static hot_inline uint32_t sets_run(const struct pass *pass, const struct command_hint *hint,
+                                    uint32_t count)
+{
+    bool logs = repl_is_on(hint->session->worker);
+    if (!string_row_begin_sets(hint, logs))
+        return 0;
+    uint32_t done =
+        logs ? sets_store_logged(pass, hint, count) : sets_store(pass, hint, count, false);
+    string_row_end_sets(hint->session, done);
     return done;
 }
 
@@ -87,13 +102,14 @@ static hot_inline uint32_t row_run(struct command_hint *hint, uint32_t count, un
 
 uint32_t pipeline_apply_sets(const struct command_hint *hint, uint32_t count)
 {
+    static const struct pass any_key; /* the primary has checked the slots and the permissions */
     struct worker *w = hint->session->worker;
     if (!(hint->traits & TRAIT_SET) || !hint->first.seen ||
         hint->database != hint->session->database || !timing_may_group(w) || w->write_limits ||
         admit_applies(w, ADMIT_CHECK_EVENTS) || (repl_is_on(w) && repl_feed_holds(w)))
         return 0;
     timing_start(w);
-    return row_account(hint, sets_run(NULL, hint, count));
+    return row_account(hint, sets_run(&any_key, hint, count));
 }
 
 /* ---- other commands ---- */

@@ -140,7 +140,8 @@ static hot_noinline bool set_with_expiry(const struct command_hint *hint)
     bool is_parsed = hint->session->flags & SESSION_PRIMARY
                          ? deadline_parse(&hint->argv[3], ks->now_ms, &expiry_ms)
                          : ttl_parse(&hint->argv[3], ks->now_ms, &expiry_ms);
-    return is_parsed && ks_replace_with_expiry(ks, replaces, &hint->first, hint->argv[2], expiry_ms);
+    return is_parsed &&
+           ks_replace_with_expiry(ks, replaces, &hint->first, hint->argv[2], expiry_ms);
 }
 
 hot_inline bool string_row_set(const struct command_hint *hint)

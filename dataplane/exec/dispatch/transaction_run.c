@@ -84,7 +84,7 @@ static bool key_list_add_key(struct key_list *l, const struct call *c, uint16_t 
 {
     struct key *key = &l->keys[l->key_count++];
     if (l->key_count > 1 && database == l->last_database && slice_equal(key[-1].name, name)) {
-        *key = (struct key){name, key[-1].hash, key[-1].slot};
+        *key = (struct key){.name = name, .hash = key[-1].hash, .slot = key[-1].slot};
         return true;
     }
     *key = key_in(c->ks->databases[database], name);

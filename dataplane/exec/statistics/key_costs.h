@@ -1,9 +1,9 @@
 /* The costs that account.h charges to a command's keys, for CLUSTER SLOT-STATS and HOTKEYS.
  *
  * While either of them collects, the lcore times each command individually, which disables the GET
- * and SET fast paths (string_rows.h). Both share one flag byte, so a node that uses neither tests it only
- * once per burst and once per individually timed command. The byte is relaxed: it publishes no
- * data. */
+ * and SET fast paths (string_rows.h). Both share one flag byte, so a node that uses neither tests
+ * it only once per burst and once per individually timed command. The byte is relaxed: it publishes
+ * no data. */
 #pragma once
 #include <stdatomic.h>
 #include "command.h"

@@ -13,7 +13,14 @@ static inline struct entry *section_lookup(struct ks *ks, const struct key *key,
     struct ks_private *p = ks->p;
     /* Stays in registers. Copying *place just after its narrow stores would stall the load. */
     struct place at = {0};
-    struct entry *e = index_find(section_root(ks, key->slot), key->hash, key->name, &at);
+    struct entry *e = NULL;
+    uint64_t root = section_root(ks, key->slot);
+    if (likely_true(root != 0)) {
+        at.head = index_locate(root, key->hash, &at.depth);
+        e = bucket_confirm(&at, key->seen_at, key->hash, key->name);
+        if (!e)
+            e = bucket_find_locked(&at, key->hash, key->name);
+    }
     int64_t changes = atomic_load_explicit(&p->share->changes, memory_order_relaxed);
     *place = at;
     if (e)

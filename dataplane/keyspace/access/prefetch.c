@@ -23,7 +23,7 @@ void ks_prefetch_slot(const struct ks *ks, const struct key *key, bool lock)
 /* One lock-free lookup without retries. Returns the first entry whose hash mark matches the key;
  * the caller compares the name. The entry was in the index at an instant when no multi-key write
  * was in progress in the slot (as in read_try()) and the slot's index belonged to the given flush
- * epoch. NULL means unknown, not absent. at is set as in struct ks_lookup. */
+ * epoch. NULL means unknown, not absent. at is set as key.seen_at. */
 static inline struct entry *lookup_once(const struct slot_read *reads, uint32_t epoch,
                                         const struct key *key, uint8_t *at)
 {
@@ -44,7 +44,7 @@ static inline struct entry *lookup_once(const struct slot_read *reads, uint32_t 
     }
     unsigned index = (unsigned)__builtin_ctz(found);
     uint64_t word = bucket_word(b, index);
-    *at = (uint8_t)index;
+    *at = (uint8_t)(index + 1);
     bool is_it = word >> WORD_MARK_SHIFT == mark &&
                  atomic_load_explicit(&slot->seq_epoch, memory_order_relaxed) == before;
     return likely_true(is_it) ? word_entry(word) : NULL;
@@ -66,10 +66,10 @@ const struct entry *ks_prefetch_entry(const struct ks *ks, const struct key *key
     return found;
 }
 
-void ks_prefetch_object(const struct entry *e)
+hot_flatten bool ks_prefetch_object(const struct entry *e)
 {
     if (entry_type(e) == OBJ_STRING)
-        return;
+        return false;
     const char *object = entry_object(e);
     size_t bytes = entry_type(e) == OBJ_STREAM ? CACHE_LINE + 1 : 1;
     if (is_embedded(object))
@@ -77,6 +77,7 @@ void ks_prefetch_object(const struct entry *e)
     for (const char *line = object - (uintptr_t)object % CACHE_LINE; line < object + bytes;
          line += CACHE_LINE)
         __builtin_prefetch(line);
+    return !is_embedded(object);
 }
 
 /* A deliberate data race with the holder of the slot lock: the value is only used for a
@@ -167,7 +168,7 @@ static inline void entries_fetch(const struct keyspace *k, struct ks_lookup *fir
     for (uint32_t i = 0; i < count; i++) {
         struct ks_lookup *lookup = lookup_at(first, i, stride);
         if (likely_true(lookup->use != LOOKUP_NONE))
-            lookup->seen = lookup_once(reads, epoch, &lookup->key, &lookup->at);
+            lookup->seen = lookup_once(reads, epoch, &lookup->key, &lookup->key.seen_at);
         lines[i] = likely_true(lookup->seen != NULL) ? (const void *)lookup->seen : lookup;
     }
     for (uint32_t i = 0; i < count; i++)
@@ -237,7 +238,7 @@ hot_flatten uint32_t ks_lookup_refresh(const struct ks *ks, struct ks_lookup *fi
     uint32_t epoch = ks_epoch(ks->shared), seen = 0;
     while (seen < count) {
         struct ks_lookup *lookup = lookup_at(first, seen, stride);
-        lookup->seen = lookup_once(reads, epoch, &lookup->key, &lookup->at);
+        lookup->seen = lookup_once(reads, epoch, &lookup->key, &lookup->key.seen_at);
         if (!lookup->seen)
             break;
         seen++;
@@ -257,6 +258,12 @@ hot_noinline void ks_prefetch_value(const struct entry *e)
     __builtin_prefetch(parts.value + bytes - 1);
 }
 
+/* The first byte of a length has its top bit set if more follow. */
+static inline bool may_have_long_value(const struct entry *e)
+{
+    return e->rest[0] > KS_VALUE_PREFETCHED || e->rest[1] > KS_VALUE_PREFETCHED;
+}
+
 hot_inline void ks_prefetch_again(const struct ks *ks, const struct ks_lookup *lookup)
 {
     if (lookup->use == LOOKUP_WRITE) {
@@ -266,7 +273,7 @@ hot_inline void ks_prefetch_again(const struct ks *ks, const struct ks_lookup *l
         __builtin_prefetch(&ks->shared->reads[lookup->key.slot]);
         if (lookup->seen)
             __builtin_prefetch(lookup->seen);
-    } else if (lookup->seen) {
+    } else if (lookup->seen && may_have_long_value(lookup->seen)) {
         ks_prefetch_value(lookup->seen);
     }
 }

@@ -61,7 +61,9 @@ static inline enum read_result read_once(struct keyspace *k, const struct key *k
     struct place place;
     place.head = index_locate(root, key->hash, &place.depth);
     uint32_t version = bucket_version(place.head);
-    *found = bucket_find(&place, key->hash, key->name);
+    *found = bucket_confirm(&place, key->seen_at, key->hash, key->name);
+    if (!*found)
+        *found = bucket_find(&place, key->hash, key->name);
     if (likely_true(*found))
         return entry_is_open(*found) ? READ_DISTURBED : READ_FOUND;
     uint64_t root_after = slot_root(k, key->slot);

@@ -114,7 +114,8 @@ static inline bool replace_locked(struct ks *ks, const struct ks_replaces *r,
     unsigned depth;
     if (likely_false(root == 0 || needs_general_path(k, reads, slot)))
         return false;
-    _Atomic(uint64_t) *at = &index_locate(root, lookup->key.hash, &depth)->words[lookup->at];
+    struct bucket *head = index_locate(root, lookup->key.hash, &depth);
+    _Atomic(uint64_t) *at = &head->words[lookup->key.seen_at - 1];
     uint64_t word = atomic_load_explicit(at, memory_order_relaxed);
     /* No ABA problem: the lcore has not been quiescent since the lookup, so the memory of the seen
      * entry cannot have been reused. */

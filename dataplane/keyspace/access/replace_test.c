@@ -163,7 +163,7 @@ static void the_prefetched_entry_may_have_moved(void **state)
     for (unsigned i = 0; i < 200; i++) {
         char name[16];
         snprintf(name, sizeof(name), "key:%u", i);
-        struct key key = {slice_str(name), key_hash(slice_str(name)), 5};
+        struct key key = {.name = slice_str(name), .hash = key_hash(slice_str(name)), .slot = 5};
         struct ks_lookup lookup = {.key = key, .in = {5, 0}, .use = LOOKUP_WRITE};
         test_set(ks, key, "first", EXPIRY_NONE);
         ks_prefetch(ks, &lookup, 1, sizeof(lookup));

@@ -429,7 +429,8 @@ static void test_many_watches(void **state)
     _Atomic(bool) dirty[COUNT] = {false};
     for (unsigned i = 0; i < COUNT; i++) {
         snprintf(names[i], sizeof(names[i]), "watched:%u", i);
-        keys[i] = (struct key){slice_str(names[i]), key_hash(slice_str(names[i])), 7};
+        keys[i] = (struct key){
+            .name = slice_str(names[i]), .hash = key_hash(slice_str(names[i])), .slot = 7};
         w[i].name = (uint8_t *)names[i];
         w[i].name_len = strlen(names[i]);
         ks_watch(ks, &keys[i], &w[i], &dirty[i]);

@@ -164,7 +164,8 @@ static void *racer_run(void *arg)
     for (unsigned i = 0; i < RACE_ROUNDS; i++) {
         unsigned number = i * RACERS + r->index;
         struct slice name = slice_from(&number, sizeof(number));
-        struct key key = {name, key_hash(name), (uint16_t)rng_below(&rng, RACE_SLOTS)};
+        struct key key = {
+            .name = name, .hash = key_hash(name), .slot = (uint16_t)rng_below(&rng, RACE_SLOTS)};
         test_set(ks, key, "v", ks->now_ms - 1);
         if (rng_below(&rng, 3) == 0)
             r->found += ks_due_cycle(ks, BUDGET, NULL, NULL);

@@ -132,7 +132,7 @@ static void test_chains(void **state)
         int len = snprintf(names[n], sizeof(names[n]), "chain:%u", i);
         struct slice name = slice_from(names[n], (size_t)len);
         if (key_hash(name) >> 52 == 5)
-            keys[n++] = (struct key){name, key_hash(name), SLOT};
+            keys[n++] = (struct key){.name = name, .hash = key_hash(name), .slot = SLOT};
     }
     for (unsigned i = 0; i < 40; i++)
         test_set(ks, keys[i], "v", EXPIRY_NONE);

@@ -93,7 +93,7 @@ static struct key key_at(char *buf, uint16_t slot, const char *kind, unsigned i)
 {
     int len = snprintf(buf, 32, "%s:%u", kind, i);
     struct slice name = slice_from(buf, (size_t)len);
-    return (struct key){name, key_hash(name), slot};
+    return (struct key){.name = name, .hash = key_hash(name), .slot = slot};
 }
 
 static void store(struct ks *ks, const struct key *key, uint64_t value)

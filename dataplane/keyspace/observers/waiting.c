@@ -303,7 +303,8 @@ void wait_tell_all(struct ks *ks, uint16_t slot, uint64_t root)
     for (uint32_t i = 0; i < t->queues.size && ks->on_ready; i++) {
         for (struct chain_node *n = *chain_bucket_at(&t->queues, i); n; n = n->next) {
             const struct ks_wait_queue *q = queue_of(n);
-            struct key key = {slice_from(q->name, q->name_len), n->hash, slot};
+            struct key key = {
+                .name = slice_from(q->name, q->name_len), .hash = n->hash, .slot = slot};
             struct place place;
             if (index_find(root, n->hash, key.name, &place))
                 ks->on_ready(ks->hook_arg, &key, q->type);

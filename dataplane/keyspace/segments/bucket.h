@@ -127,6 +127,19 @@ static inline unsigned bucket_marked(const struct bucket *b, uint64_t mark)
     return found;
 }
 
+/* As bucket_find(), but only for the word in which a prefetch has seen the key (key.seen_at). */
+static hot_inline struct entry *bucket_confirm(struct place *place, unsigned seen_at, uint64_t hash,
+                                               struct slice name)
+{
+    place->at = place->head;
+    place->index = seen_at - 1;
+    if (place->index >= BUCKET_WORDS)
+        return NULL;
+    uint64_t word = bucket_word(place->head, place->index);
+    bool is_it = word >> WORD_TAG_SHIFT == hash_tag(hash) && entry_has_key(word_entry(word), name);
+    return likely_true(is_it) ? word_entry(word) : NULL;
+}
+
 /* As bucket_find(), but for the first word that seems to have the mark: it mostly is the one. */
 static inline struct entry *bucket_guess(struct place *place, uint64_t hash, struct slice name)
 {

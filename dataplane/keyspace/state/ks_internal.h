@@ -420,5 +420,5 @@ int64_t flush_allocated_bytes(const struct keyspace *k);
 static inline struct key key_of_entry(const struct entry *e, uint16_t slot)
 {
     struct slice name = entry_key(e);
-    return (struct key){name, key_hash(name), slot};
+    return (struct key){.name = name, .hash = key_hash(name), .slot = slot};
 }

@@ -105,7 +105,7 @@ struct key test_key_in(uint16_t slot, const char *format, ...)
     va_start(args, format);
     struct slice name = text_of(format, args);
     va_end(args);
-    return (struct key){name, key_hash(name), slot};
+    return (struct key){.name = name, .hash = key_hash(name), .slot = slot};
 }
 
 void test_set(struct ks *ks, struct key key, const char *value, int64_t expiry_ms)

@@ -151,7 +151,7 @@ static bool entry_visit(void *arg, const struct entry *e, uint64_t hash)
         return !x->failed;
     if (x->kind->key_send(x, e, x->walk_database))
         return !x->failed && x->out->len < x->until_len;
-    const struct key key = {entry_key(e), hash, step->slot};
+    const struct key key = {.name = entry_key(e), .hash = hash, .slot = step->slot};
     if (!pending_add(&x->pending, &key, (uint16_t)x->walk_database, false))
         export_fail(x, "Out of memory on the source");
     step->deferring = true;

@@ -226,6 +226,6 @@ static inline void repl_feed_space(const struct worker *w)
     if (likely_false(w->repl->crowded))
         repl_feed_space_slow(w->repl);
 }
-/* Before a command, with no lock held or in a run: merges now and then. True: too much waits for others;
- * commands that add to the log come again in the next round. */
+/* Before a command, with no lock held or in a run: merges now and then. True: too much waits for
+ * others; commands that add to the log come again in the next round. */
 bool repl_feed_holds(struct worker *w);

@@ -571,7 +571,8 @@ static void post(struct worker *from, struct worker *to, const struct key *key, 
         m->dropped = dropped;
         m->spared = !dropped && from->ks->keeps_tracked ? from->changes_spare : 0;
         m->database = ks_database_of(from->ks->shared, key->slot);
-        m->key = (struct key){slice_from(m->bytes, len), key->hash, key->slot};
+        m->key =
+            (struct key){.name = slice_from(m->bytes, len), .hash = key->hash, .slot = key->slot};
         if (len > 0)
             memcpy(m->bytes, key->name.data, len);
     }

@@ -34,7 +34,7 @@ struct slice tracked_key_name(const struct tracked_key *k)
 
 static struct key key_of_tracked(const struct tracked_key *k)
 {
-    return (struct key){tracked_key_name(k), k->node.hash, k->slot};
+    return (struct key){.name = tracked_key_name(k), .hash = k->node.hash, .slot = k->slot};
 }
 
 static struct tracked_key *key_find(const struct tracking *t, const struct key *key)
