@@ -371,6 +371,7 @@ static void election_again(struct cluster *c, uint64_t delay_us)
 {
     struct election *e = &c->election;
     bool forced = e->forced;
+    e->held_epoch = e->epoch;
     election_abandon(c);
     election_epoch_reserve(c);
     if (forced)
@@ -378,6 +379,14 @@ static void election_again(struct cluster *c, uint64_t delay_us)
     e->state = ELECTION_WAITING;
     e->waiting_us = c->now_us;
     e->ready_us = c->now_us + delay_us;
+}
+
+/* The votes of an abandoned attempt bar the siblings, which is useful only before another one. */
+static void held_votes_release(struct cluster *c)
+{
+    if (c->election.held_epoch != 0)
+        election_withdraw(c, c->election.held_epoch);
+    c->election.held_epoch = 0;
 }
 
 static bool voted_or_doubts(const struct cluster *c, const struct cluster_node *n, const void *ctx)
@@ -437,8 +446,8 @@ static void asking_advance(struct cluster *c)
     } else if (blocks_siblings(c)) {
         cluster_log(c, LOG_LEVEL_NOTICE,
                     "Withdrawing from the failover election: too few voters are reachable");
-        election_withdraw(c, e->epoch);
         election_again(c, 0);
+        held_votes_release(c);
     } else {
         ask_round(c, false);
     }
@@ -467,6 +476,7 @@ static void waiting_advance(struct cluster *c)
     struct election *e = &c->election;
     struct rank rank;
     if (!stands(c) || failure_is_stale(c)) {
+        held_votes_release(c);
         e->start_us = 0;
         return;
     }

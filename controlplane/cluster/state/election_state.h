@@ -57,6 +57,7 @@ struct election {
     /* nodes.conf has this as currentEpoch while it is the greater one: once its ticket is durable,
      * an election in an epoch up to it need not wait for the disk. */
     uint64_t reserved_epoch, reserved_ticket;
+    uint64_t held_epoch; /* of an abandoned attempt whose votes were not withdrawn; 0: none */
 
     struct election_vote votes[ELECTION_VOTES_KEPT]; /* a ring */
     uint32_t vote_next;
