@@ -189,8 +189,7 @@ static hot_noinline bool batch_parse_one(struct batch *b, struct batch_input *in
     switch (
         resp_parse(&s->input->parser, rest, &limits, room, BATCH_SLICES - b->slice_count, &cmd)) {
     case RESP_COMMAND:
-        batch_item_set(&b->items[b->item_count], in, in->parsed, cmd.argv, cmd.argc, false);
-        b->items[b->item_count++].verbatim = false;
+        batch_item_set(&b->items[b->item_count++], in, in->parsed, 0, cmd.argv, cmd.argc, false);
         heads_forget_last(b);
         in->parsed += cmd.consumed;
         b->bulk |= cmd.consumed >= BULK_BYTES_MIN;

@@ -19,7 +19,8 @@ static hot_noinline void batch_parse_triples(struct batch *b, struct batch_input
         capacity = slices;
     while (n < capacity &&
            (bytes = short_triple_parse(head, &pair, at, (size_t)(end - at), argv)) > 0) {
-        batch_item_set(item++, in, (size_t)(at - in->data.data), argv, 3, n > 0 || head->last);
+        batch_item_set(item++, in, (size_t)(at - in->data.data), bytes, argv, 3,
+                       n > 0 || head->last);
         argv += 3;
         at += bytes;
         n++;
@@ -44,7 +45,7 @@ static inline void batch_parse_pairs(struct batch *b, struct batch_input *in,
         return;
     while (left >= pair.len && item < items_end &&
            short_pair_parse(head, &pair, data + parsed, argv)) {
-        batch_item_set(item++, in, parsed, argv, 2, again);
+        batch_item_set(item++, in, parsed, pair.len, argv, 2, again);
         argv += 2;
         parsed += pair.len;
         left -= pair.len;
@@ -70,7 +71,7 @@ static void batch_parse_any(struct batch *b, struct batch_input *in)
                                            argv, BATCH_SLICES - BATCH_SLICES_FULL, &argc);
         if (bytes == 0)
             break;
-        batch_item_set(item++, in, parsed, argv, argc, head->again);
+        batch_item_set(item++, in, parsed, bytes, argv, argc, head->again);
         argv += argc;
         parsed += bytes;
     } while (argc != 2 && argc != 3 && parsed < data.len && item < items_end && argv <= slices_end);

@@ -47,9 +47,10 @@ struct batch {
     uint32_t put_off;  /* items of this burst that wait for a shift */
 };
 
-/* For a request that short_command.h has parsed. again: as in struct command_hint. */
+/* request_bytes and again: as in struct command_hint. */
 static inline void batch_item_set(struct command_hint *item, const struct batch_input *in,
-                                  size_t start, const struct slice *argv, uint32_t argc, bool again)
+                                  size_t start, size_t request_bytes, const struct slice *argv,
+                                  uint32_t argc, bool again)
 {
     item->input = in->index;
     item->offset = start;
@@ -57,7 +58,7 @@ static inline void batch_item_set(struct command_hint *item, const struct batch_
     item->argv = argv;
     item->argc = argc;
     item->again = again;
-    item->verbatim = true;
+    item->request_bytes = (uint32_t)request_bytes;
 }
 
 static inline struct batch_input *batch_input_of(struct batch *b, const struct command_hint *item)

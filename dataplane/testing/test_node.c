@@ -200,16 +200,19 @@ static enum resp_result ahead_parse(struct session *s, struct slice in, struct a
         struct slice rest = slice_from(in.data + a->parsed, in.len - a->parsed);
         struct slice *argv = a->room[a->count];
         uint32_t argc;
-        bool verbatim = resp_parser_idle(&s->input->parser) &&
-                        short_command_parse(rest, NULL, argv, count_of(a->room[0]), &argc) > 0;
+        size_t bytes = resp_parser_idle(&s->input->parser)
+                           ? short_command_parse(rest, NULL, argv, count_of(a->room[0]), &argc)
+                           : 0;
         r = resp_parse(&s->input->parser, rest, &limits, argv, count_of(a->room[0]), &a->last);
         if (r == RESP_INVALID || r == RESP_MORE)
             break;
         a->parsed += a->last.consumed;
         if (r == RESP_NOTHING)
             continue;
-        a->hints[a->count] = (struct command_hint){
-            .session = s, .argv = a->last.argv, .argc = a->last.argc, .verbatim = verbatim};
+        a->hints[a->count] = (struct command_hint){.session = s,
+                                                   .argv = a->last.argv,
+                                                   .argc = a->last.argc,
+                                                   .request_bytes = (uint32_t)bytes};
         a->ends[a->count++] = a->parsed;
         if (resp_parser_lends(&s->input->parser) || !limits.authenticated)
             break;

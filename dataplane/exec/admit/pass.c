@@ -95,7 +95,7 @@ static hot_noinline bool any_selector_permits(const struct rules *rules,
     return rules_permit(rules, &request, &at) == PERMIT_GIVEN;
 }
 
-hot_flatten bool pass_permits(const struct rules *rules, const struct command_hint *hint)
+hot_inline bool pass_permits(const struct rules *rules, const struct command_hint *hint)
 {
     return likely_true(permit_key_fast(&rules->fast, hint->command, hint->first.key.name)) ||
            any_selector_permits(rules, hint);

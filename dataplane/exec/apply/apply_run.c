@@ -178,7 +178,7 @@ static uint32_t burst_parse(struct apply_lcore *a)
         hint->session = &a->session;
         hint->argv = argv;
         hint->again = head.again;
-        hint->verbatim = head.last; /* set only by the short parser */
+        hint->request_bytes = head.last ? (uint32_t)len : 0; /* only the short parser sets last */
         argv += hint->argc;
     }
     return count;

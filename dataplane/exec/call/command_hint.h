@@ -13,8 +13,10 @@ struct command_hint {
     const struct slice *argv;
     size_t offset; /* only for the caller: the command's place in its input */
     uint32_t argc;
+    /* If not 0: argv points into a request of so many bytes, which is as the log would encode it.
+     */
+    uint32_t request_bytes;
     bool again;    /* known to have the same name and argc as the previous command */
-    bool verbatim; /* argv points into the request, which is as the log would encode it */
     uint8_t input; /* only for the caller: which of its inputs has the command */
     /* Output. */
     uint8_t traits;                /* enum command_traits that hold for this request */
@@ -36,12 +38,12 @@ static inline bool command_hint_has_key(const struct command_hint *hint)
 /* Returns the request in RESP, or an empty slice if it would have to be encoded. */
 static inline struct slice command_hint_request(const struct command_hint *hint)
 {
-    enum { HEADERS_BYTES = sizeof("*1\r\n$1\r\n") - 1, CRLF_BYTES = 2 };
-    struct slice name = hint->argv[0], last = hint->argv[hint->argc - 1];
-    if (!hint->verbatim || hint->argc > 99 || name.len > 99)
+    enum { CRLF_BYTES = 2 };
+    const struct slice *last = &hint->argv[hint->argc - 1];
+    if (hint->request_bytes == 0)
         return slice_from(NULL, 0);
-    const uint8_t *start = name.data - HEADERS_BYTES - (hint->argc > 9) - (name.len > 9);
-    return slice_from(start, (size_t)(last.data - start) + last.len + CRLF_BYTES);
+    return slice_from(last->data + last->len + CRLF_BYTES - hint->request_bytes,
+                      hint->request_bytes);
 }
 
 /* A short command with a larger request may take long. */
@@ -50,13 +52,10 @@ static inline struct slice command_hint_request(const struct command_hint *hint)
 
 static inline bool command_hint_is_small(const struct command_hint *hint)
 {
-    const struct slice *argv = hint->argv, *last = &argv[hint->argc - 1];
+    size_t bytes = hint->request_bytes;
     if (hint->argc > REQUEST_SMALL_ARGS)
         return false;
-    if (likely_true(hint->verbatim))
-        return (size_t)(last->data - argv->data) + last->len <= REQUEST_SMALL_BYTES;
-    size_t bytes = 0;
-    for (; argv <= last; argv++)
-        bytes += argv->len;
+    for (uint32_t i = 0; likely_false(hint->request_bytes == 0) && i < hint->argc; i++)
+        bytes += hint->argv[i].len;
     return bytes <= REQUEST_SMALL_BYTES;
 }

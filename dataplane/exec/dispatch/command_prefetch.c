@@ -59,7 +59,7 @@ static hot_noinline void lookups_prepare(struct command_hint *hint, struct key_p
 
 static hot_noinline const struct command *lookup_renamed(struct command_hint *hint)
 {
-    hint->verbatim = false; /* the log gets the original name */
+    hint->request_bytes = 0; /* the log gets the original name */
     /* The argument array belongs to the session and is writable. */
     struct slice *name = (struct slice *)(uintptr_t)hint->argv;
     return command_lookup_renamed(name, (hint->session->flags & SESSION_PRIMARY) != 0);

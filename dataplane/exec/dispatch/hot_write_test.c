@@ -34,6 +34,7 @@ struct burst_input {
 static void burst_parse(struct burst_input *in, struct test_client *client, char *at)
 {
     for (unsigned i = 0; i < BURST; i++) {
+        const char *request = at;
         uint32_t argc = (uint32_t)strtoul(at + 1, &at, 10);
         CHECK(argc <= WORDS_MAX);
         for (uint32_t word = 0; word < argc; word++) {
@@ -45,7 +46,7 @@ static void burst_parse(struct burst_input *in, struct test_client *client, char
         in->hints[i] = (struct command_hint){.session = client->stream->stream.user,
                                              .argv = in->words[i],
                                              .argc = argc,
-                                             .verbatim = true};
+                                             .request_bytes = (uint32_t)(at - request)};
     }
 }
 

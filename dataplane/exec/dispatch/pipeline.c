@@ -80,7 +80,7 @@ static hot_inline uint32_t sets_run(const struct pass *pass, const struct comman
                                     uint32_t count)
 {
     bool logs = repl_is_on(hint->session->worker);
-    if (!string_row_begin_sets(hint, logs))
+    if (!string_row_begin_sets(hint))
         return 0;
     uint32_t done =
         logs ? sets_store_logged(pass, hint, count) : sets_store(pass, hint, count, false);

@@ -217,9 +217,9 @@ static void requests_from_table(struct random_source *source, unsigned *turn,
             continue;
         texts[i].len = 0;
         request_finish(&r, &texts[i]);
-        requests[i].verbatim = short_command_parse(slice_from(texts[i].data, texts[i].len), NULL,
-                                                   words[i], WORDS, &requests[i].argc) > 0;
-        assert_true(requests[i].verbatim);
+        requests[i].request_bytes = (uint32_t)short_command_parse(
+            slice_from(texts[i].data, texts[i].len), NULL, words[i], WORDS, &requests[i].argc);
+        assert_int_equal(requests[i].request_bytes, texts[i].len);
     }
 }
 

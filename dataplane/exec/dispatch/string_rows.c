@@ -4,6 +4,7 @@
 #include "metrics.h"
 #include "numbers.h"
 #include "pass.h"
+#include "propagate.h"
 
 _Static_assert(2 * ENTRY_EMBED_MAX <= CONFIG_SHORT_COMMAND_BYTES,
                "a row of GETs must not serve a reply that a command log would record");
@@ -100,12 +101,11 @@ hot_inline uint32_t string_row_gets(struct command_hint *hint, uint32_t count)
 
 /* ---- SET ---- */
 
-hot_inline bool string_row_begin_sets(const struct command_hint *hint, bool logs)
+hot_inline bool string_row_begin_sets(const struct command_hint *hint)
 {
     struct worker *w = hint->session->worker;
     struct burst *b = &w->exec->burst;
-    /* The handler rewrites a TTL for the log. */
-    if (hint->argv[2].len > KS_REPLACE_VALUE_MAX || (logs && hint->argc != 3))
+    if (hint->argv[2].len > KS_REPLACE_VALUE_MAX)
         return false;
     if (likely_false(!b->replaces_begun))
         b->replaces_begun = ks_replaces_begin(w->ks, &b->replaces);
@@ -133,15 +133,18 @@ static bool deadline_parse(const struct slice *option, int64_t now_ms, int64_t *
 
 static hot_noinline bool set_with_expiry(const struct command_hint *hint)
 {
-    struct ks *ks = hint->session->worker->ks;
-    const struct ks_replaces *replaces = &hint->session->worker->exec->burst.replaces;
+    struct session *s = hint->session;
+    struct ks *ks = s->worker->ks;
+    const struct slice *argv = hint->argv;
     int64_t expiry_ms;
     /* A replica must note a relative TTL for its AOF (follower_ttl.c). */
-    bool is_parsed = hint->session->flags & SESSION_PRIMARY
-                         ? deadline_parse(&hint->argv[3], ks->now_ms, &expiry_ms)
-                         : ttl_parse(&hint->argv[3], ks->now_ms, &expiry_ms);
-    return is_parsed &&
-           ks_replace_with_expiry(ks, replaces, &hint->first, hint->argv[2], expiry_ms);
+    bool is_parsed = s->flags & SESSION_PRIMARY ? deadline_parse(&argv[3], ks->now_ms, &expiry_ms)
+                                                : ttl_parse(&argv[3], ks->now_ms, &expiry_ms);
+    if (!is_parsed || !ks_replace_with_expiry(ks, &s->worker->exec->burst.replaces, &hint->first,
+                                              argv[2], expiry_ms))
+        return false;
+    call_says(s, SAY("SET"), argv[1], argv[2], SAY("PXAT"), SAY_I64(expiry_ms));
+    return true;
 }
 
 hot_inline bool string_row_set(const struct command_hint *hint)

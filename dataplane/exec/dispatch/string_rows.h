@@ -15,8 +15,8 @@
 uint32_t string_row_gets(struct command_hint *hint, uint32_t count);
 
 /* Starts a row at this SET. Returns false if the row, or the keyspace's state, needs the handler.
- * logs: the replication log is on. */
-bool string_row_begin_sets(const struct command_hint *hint, bool logs);
+ */
+bool string_row_begin_sets(const struct command_hint *hint);
 /* Replaces a string, without a reply. Returns false, with no effect, if the SET needs the
  * handler. */
 bool string_row_set(const struct command_hint *hint);

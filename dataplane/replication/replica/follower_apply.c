@@ -324,7 +324,7 @@ static void burst_add(struct parsed_burst *b, struct session *s, const struct re
     item->argv = cmd->argv;
     item->argc = cmd->argc;
     item->again = again;
-    item->verbatim = b->head.last; /* set only by the short parser */
+    item->request_bytes = b->head.last ? (uint32_t)cmd->consumed : 0; /* from the short parser */
     if (cmd->argv == &b->slices[b->slice_count])
         b->slice_count += cmd->argc;
 }
