@@ -143,7 +143,10 @@ static hot_noinline bool set_with_expiry(const struct command_hint *hint)
     if (!is_parsed || !ks_replace_with_expiry(ks, &s->worker->exec->burst.replaces, &hint->first,
                                               argv[2], expiry_ms))
         return false;
-    call_says(s, SAY("SET"), argv[1], argv[2], SAY("PXAT"), SAY_I64(expiry_ms));
+    if (repl_is_on(s->worker)) {
+        const struct slice said[] = {SAY("SET"), argv[1], argv[2], SAY("PXAT"), SAY_I64(expiry_ms)};
+        repl_command(s->worker, said, count_of(said));
+    }
     return true;
 }
 
