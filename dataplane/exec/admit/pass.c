@@ -44,6 +44,8 @@ static unsigned node_traits(const struct worker *w, struct pass *p)
         traits &= ~(TRAITS_SIMPLE & ~gate_admitted_traits(w));
     if (!timing_may_group(w))
         traits &= TRAITS_SIMPLE;
+    if (w->exec->burst.timing.samples)
+        traits &= ~(unsigned)TRAIT_SHORT;
     if (admit_applies(w, ADMIT_CHECK_EVENTS))
         traits &= ~(unsigned)TRAIT_SET; /* only the handler sends events */
     return traits;

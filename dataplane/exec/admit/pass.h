@@ -37,6 +37,12 @@ static inline unsigned pass_issue(const struct command_hint *hint)
     return p->traits;
 }
 
+/* ACL SETUSER does not wait for the bursts, so a client's pass ends when this value changes. */
+static inline uint32_t pass_users_version(void)
+{
+    return atomic_load_explicit(&users_version, memory_order_relaxed);
+}
+
 /* Returns true if the node serves the command's slot, and the user may run it on that key. */
 static inline bool pass_covers_key(const struct pass *p, const struct command_hint *hint)
 {
@@ -46,12 +52,14 @@ static inline bool pass_covers_key(const struct pass *p, const struct command_hi
            (likely_true(!p->rules) || pass_permits(p->rules, hint));
 }
 
-/* The checks whose result one write can change for the next. */
+/* The checks whose result one write can change for the next. CLIENT PAUSE in a transaction does not
+ * wait for the bursts either. */
 static inline bool pass_covers_write(struct worker *w)
 {
     uint64_t max = (uint64_t)w->config->maxmemory_bytes;
     return likely_true((w->write_limits | w->ks->crowded | w->backlog.full) == 0) &&
-           (max == 0 || ks_has_room(w->ks, max)) && (!repl_is_on(w) || !repl_feed_holds(w));
+           !admit_applies(w, ADMIT_CHECK_PAUSE) && (max == 0 || ks_has_room(w->ks, max)) &&
+           (!repl_is_on(w) || !repl_feed_holds(w));
 }
 
 /* Returns those traits of a command that the pipeline may use, or 0 if the command needs admit().

@@ -37,14 +37,18 @@ struct work;
 
 /* Calls that have ended, but are not yet accounted for: see account.h. */
 struct timing_group {
-    uint32_t calls;
-    uint32_t argc; /* this and the next three fields: of the last call */
-    const struct slice *argv;
-    const struct command *command;
-    struct session *session;
-    uint32_t command_count;
-    /* The distinct commands. GET and SET can join a full group, and timing_add() needs a spare. */
-    const struct command *commands[TIMING_CALLS_MAX + 3];
+    uint32_t calls, command_count;
+    uint32_t mixed_until_sample; /* groups of different commands */
+    bool wants_sample;           /* for the next burst */
+    bool samples;                /* this burst times its short commands alone, except in rows */
+    /* The first call of each command. GET and SET can join a full group, and timing_add() needs a
+     * spare element. */
+    struct grouped_call {
+        const struct command *command;
+        struct session *session;
+        const struct slice *argv;
+        uint32_t argc;
+    } first[TIMING_CALLS_MAX + 3];
 };
 
 /* The shared part of admission: see pass.h. */

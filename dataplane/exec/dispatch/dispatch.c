@@ -308,7 +308,8 @@ void command_execute(struct session *s, const struct slice *argv, uint32_t argc,
 {
     struct worker *w = s->worker;
     unsigned traits = hint ? hint->traits : 0;
-    bool is_short = traits & TRAIT_SHORT && command_hint_is_small(hint) && timing_may_group(w);
+    bool is_short = traits & TRAIT_SHORT && command_hint_is_small(hint) && timing_may_group(w) &&
+                    !w->exec->burst.timing.samples;
     struct call c = {
         .worker = w,
         .session = s,

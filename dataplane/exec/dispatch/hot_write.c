@@ -55,10 +55,11 @@ static uint32_t run_execute(struct command_hint *hint, uint32_t count, unsigned 
     struct worker *w = hint->session->worker;
     uint16_t slot = hint->first.key.slot;
     uint32_t done = 0;
+    uint32_t users = pass_users_version();
     while (command_execute_simple(hint, issued, SIMPLE_IN_RUN)) {
         const struct session *s = hint++->session;
         if (++done == count || w->tsc > until_tsc || !hot_write_may_join(hint, slot) ||
-            !ks_run_continues(w->ks))
+            !ks_run_continues(w->ks) || users != pass_users_version())
             break;
         if (hint->session != s)
             issued = run_issue(hint);

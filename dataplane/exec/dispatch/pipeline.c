@@ -18,6 +18,7 @@ void command_burst_begin(struct worker *w)
     b->replaces_begun = b->large_prefetched = false;
     b->fresh = b->unedited = true;
     b->clock = ks_clock_now(w->ks);
+    timing_burst_begin(w);
     repl_burst_begin(w);
 }
 
@@ -37,7 +38,7 @@ static inline uint32_t row_account(const struct command_hint *first, uint32_t do
     struct session *s = first->session;
     if (likely_true(done > 0)) {
         s->last_command = first->command->id;
-        timing_add(s, first->command, first[done - 1].argv, first->argc, done);
+        timing_add(s, first->command, first->argv, first->argc, done);
     }
     return done;
 }
@@ -127,6 +128,7 @@ static hot_noinline uint32_t simple_run(struct command_hint *hint, uint32_t coun
     struct session *s = hint->session;
     struct worker *w = s->worker;
     uint32_t done = 0;
+    uint32_t users = pass_users_version();
     do {
         if (done + KS_VALUES_AHEAD < count)
             command_prefetch_again(w->ks, &hint[KS_VALUES_AHEAD]);
@@ -134,7 +136,8 @@ static hot_noinline uint32_t simple_run(struct command_hint *hint, uint32_t coun
         if (likely_false(!admit_session_is_plain(s)))
             return done + !session_is_postponed(s);
     } while (++done < count && hint->session == s && timing_is_pending(w) &&
-             !begins_row(hint, issued) && pass_admit(hint, issued));
+             !begins_row(hint, issued) && users == pass_users_version() &&
+             pass_admit(hint, issued));
     return done;
 }
 

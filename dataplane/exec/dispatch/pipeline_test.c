@@ -14,6 +14,8 @@
 #include "stats.h"
 #include "test_node.h"
 
+#define BATCH_MAX 128
+
 static struct test_node *node;
 static struct test_client *client;
 
@@ -21,7 +23,9 @@ static int setup(void **state)
 {
     node = test_node_new(1);
     client = test_connect(node, 0);
-    TEST_SAYS(client, "SET k v\r\nLPUSH l x\r\n", "+OK\r\n:1\r\n");
+    /* Separately, because the burst after a mixed group would time each command alone. */
+    TEST_SAYS(client, "SET k v\r\n", "+OK\r\n");
+    TEST_SAYS(client, "LPUSH l x\r\n", ":1\r\n");
     command_stats_reset(test_node_shared(node));
     return 0;
 }
@@ -34,8 +38,10 @@ static int teardown(void **state)
 
 static void run_by(struct test_client *sender, const char *name, const char *key)
 {
-    /* Static, because the end of a burst may read the last command's arguments again. */
-    static struct slice argv[2];
+    /* Static, because the end of a burst may read the commands' arguments again. */
+    static struct slice slices[BATCH_MAX][2];
+    static unsigned used;
+    struct slice *argv = slices[used++ % BATCH_MAX];
     argv[0] = slice_str(name), argv[1] = slice_str(key);
     /* A batch looks all of its commands up before the first one starts the clock. */
     struct worker *w = test_worker(node, 0);
@@ -110,6 +116,48 @@ static void different_commands_share_a_group_until_a_long_one(void **state)
     const char *replies = test_replies(client, NULL);
     assert_non_null(strstr(replies, "cmdstat_get:calls=2,"));
     assert_non_null(strstr(replies, "cmdstat_strlen:calls=1,"));
+}
+
+/* The clock is moved so that STRLEN takes a millisecond, first alone and then in a group. */
+static void a_mixed_group_is_charged_to_its_usually_slow_command(void **state)
+{
+    struct worker *w = test_worker(node, 0);
+    const uint64_t millisecond = clock_tsc_hz() / 1000;
+    test_node_config(node, "slowlog-log-slower-than", "100000");
+    slowlog_clear(w, SLOWLOG_SLOW);
+    command_burst_begin(w);
+    run("strlen", "k");
+    w->tsc -= millisecond;
+    command_burst_end(w);
+    command_stats_reset(test_node_shared(node));
+    command_burst_begin(w);
+    run("get", "k");
+    run("strlen", "k");
+    run("get", "k");
+    w->tsc -= 1000 * millisecond;
+    command_burst_end(w);
+    assert_true(totals("strlen").usec > 100 * totals("get").usec);
+    /* The burst after the first mixed group learns the usual times. */
+    command_burst_begin(w);
+    run("ttl", "k");
+    assert_int_equal(totals("ttl").calls, 1);
+    command_burst_end(w);
+    session_flush(client->stream->stream.user);
+    test_node_run(node);
+    test_replies(client, NULL);
+    TEST_SEND(client, "SLOWLOG GET\r\n");
+    assert_non_null(strstr(test_replies(client, NULL), "*2\r\n$6\r\nstrlen\r\n"));
+}
+
+static void a_pause_within_a_burst_stops_the_next_write(void **state)
+{
+    struct worker *w = test_worker(node, 0);
+    command_burst_begin(w);
+    run("incr", "n");
+    atomic_store(&w->node->pause_until_us, UINT64_MAX);
+    run("incr", "n");
+    command_burst_end(w);
+    assert_int_equal(totals("incr").calls, 1);
 }
 
 /* Runs SET, with EX seconds unless seconds is NULL. */
@@ -473,6 +521,8 @@ int main(void)
         WITH_NODE(each_call_counts),
         WITH_NODE(fast_commands_with_at_most_one_key_are_grouped),
         WITH_NODE(different_commands_share_a_group_until_a_long_one),
+        WITH_NODE(a_mixed_group_is_charged_to_its_usually_slow_command),
+        WITH_NODE(a_pause_within_a_burst_stops_the_next_write),
         WITH_NODE(short_writes_count_together),
         WITH_NODE(the_slow_log_shows_the_right_arguments),
         WITH_NODE(a_write_can_be_rejected_after_an_admitted_one),

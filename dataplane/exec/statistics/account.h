@@ -1,7 +1,8 @@
 /* Charges finished commands to the statistics, the slow log, the latency monitor and their keys.
  *
  * Reading the clock costs a tenth of a GET. Consecutive short calls, also of different commands and
- * clients, therefore form a *timing group*, and each is charged an equal share of its duration.
+ * clients, therefore form a *timing group*. Its duration is divided in proportion to the usual
+ * times of the commands. To learn these, an occasional burst times each short command alone.
  *
  * Owner: the lcore of the call. */
 #pragma once
@@ -24,6 +25,13 @@ static inline bool timing_may_group(const struct worker *w)
            !w->config->logs_short_commands;
 }
 
+static inline void timing_burst_begin(struct worker *w)
+{
+    struct timing_group *g = &w->exec->burst.timing;
+    g->samples = g->wants_sample;
+    g->wants_sample = false;
+}
+
 /* Call it before a command. Its time starts at the end of the previous one, if that is known. */
 static inline void timing_start(struct worker *w)
 {
@@ -31,21 +39,17 @@ static inline void timing_start(struct worker *w)
         w->tsc = clock_tsc();
 }
 
-/* Adds calls of one command to the timing group. argv is that of the last call. */
+/* Adds calls of one command to the timing group. argv is that of the first call. */
 static inline void timing_add(struct session *s, const struct command *command,
                               const struct slice *argv, uint32_t argc, uint32_t calls)
 {
     struct exec_worker *exec = s->worker->exec;
     struct timing_group *g = &exec->burst.timing;
     uint32_t *grouped = &exec->command_stats[command->id].grouped;
-    g->commands[g->command_count] = command;
+    g->first[g->command_count] = (struct grouped_call){command, s, argv, argc};
     g->command_count += *grouped == 0; /* a branch would be mispredicted in a mix */
     *grouped += calls;
     g->calls += calls;
-    g->command = command;
-    g->session = s;
-    g->argv = argv;
-    g->argc = argc;
 }
 
 static inline bool timing_is_pending(const struct worker *w)

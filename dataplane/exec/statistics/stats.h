@@ -13,7 +13,9 @@ struct command_stats {
     _Atomic(uint64_t) cycles;   /* TSC cycles of those */
     _Atomic(uint64_t) rejected; /* refused before they executed */
     _Atomic(uint64_t) failed;   /* executed and replied with an error */
-    uint32_t grouped;           /* calls in the lcore's timing group; only for the owner */
+    /* Only for the owner (account.h). */
+    uint32_t grouped;      /* calls in the timing group */
+    uint32_t usual_cycles; /* a moving average of the calls that were not in a mixed group */
 };
 
 /* One row per command id. After command_table_set(). */
