@@ -58,6 +58,7 @@ endforeach
 
 cuts_tests = {
   'cuts': ['--known', '--cuts', '2', '--sample', '1'],
+  'sibling_duel': ['--seed', '28021200', 'site/sync send:a:B+link:A:B failover:A mend:A:B+kill:B+dial:b:a bus:B:b2 start:B stall:b2 wait'],
   'cuts_single': ['--cuts', '1', '--sample', '50', '--keep-going'],
   'cuts_pairs': ['--cuts', '2', '--sample', '50', '--keep-going'],
   'cuts_random': ['--random', '15', '--keep-going'],

@@ -642,7 +642,8 @@ static void sibling_settle(struct cluster *c, const struct cluster_node *sibling
                  (e->claim_offset == h->offset && strcmp(c->self->id, sibling->id) < 0);
     if (node_has_diverged(c, c->self) != node_has_diverged(c, sibling))
         ahead = node_has_diverged(c, sibling);
-    if (ahead) {
+    /* With synchronous replication, the winner still needs a term, and the offsets may grow. */
+    if (ahead || election_votes_suffice(c)) {
         if (can_ask(c, sibling))
             ask(c, sibling, NULL); /* it may have missed the request */
         return;
