@@ -7,9 +7,21 @@
 #define REJOIN_SHORTEST_US (500 * MS)
 #define REJOIN_LONGEST_US (5 * SECOND)
 
+/* A voter that the others have failed may still answer this node, and would not vote against it. */
+static bool answers_despite_fail(const struct cluster *c, const struct cluster_node *n)
+{
+    return node_has(n, BUS_NODE_FAIL) && node_has_records(n) && n->died_us == 0 &&
+           voter_verdict(c, c->self, n) == VERDICT_REACHES;
+}
+
 static bool is_unsuspected(const struct cluster *c, const struct cluster_node *n, const void *ctx)
 {
-    return !node_has(n, BUS_NODE_FAIL | BUS_NODE_PFAIL);
+    return !node_has(n, BUS_NODE_FAIL | BUS_NODE_PFAIL) || answers_despite_fail(c, n);
+}
+
+static bool is_reached(const struct cluster *c, const struct cluster_node *n, const void *ctx)
+{
+    return node_is_reachable(c, n, ctx) || (!c->stalled && answers_despite_fail(c, n));
 }
 
 /* The short minority after a stall is not reported. */
@@ -35,7 +47,7 @@ static bool health_compute(struct cluster *c)
         if (c->nodes[i]->slot_count > 0 && node_has(c->nodes[i], BUS_NODE_FAIL))
             ok = false;
     quorum_note(c);
-    if (!cluster_is_quorum(c, node_is_reachable, NULL)) {
+    if (!cluster_is_quorum(c, is_reached, NULL)) {
         ok = false;
         c->minority_us = c->now_us;
     } else {

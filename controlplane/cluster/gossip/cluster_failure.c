@@ -105,6 +105,7 @@ static void suspected_set(struct cluster *c, struct cluster_node *n, bool suspec
         return;
     n->suspected = suspected;
     c->records.review = true;
+    c->health_want = true;
     if (!node_votes(c, c->self))
         return;
     cluster_record_changed(c, false);

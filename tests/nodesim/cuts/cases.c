@@ -22,6 +22,7 @@ const struct layout layouts[LAYOUTS] = {
 const char *const known_cases[] = {
     "pairs link:a:C failover:a",
     "pairs link:B:C crash:A",
+    "site link:a:b+link:B:X+bus:A:X+send:a:A send:A:b",
     "pairs dial:a:B crash:A",
     "pairs link:a:B crash:A",
     "pairs link:A:a crash:A wipe:A+start:A",
