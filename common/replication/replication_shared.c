@@ -49,8 +49,10 @@ unsigned repl_replicas_online(struct repl_shared *shared)
 unsigned repl_replicas_acked(struct repl_shared *shared, uint64_t offset)
 {
     unsigned count = 0;
-    for (unsigned i = 0; i < places(shared); i++)
-        count += repl_replica_has(&shared->replicas[i], offset);
+    for (unsigned i = 0; i < places(shared); i++) {
+        struct repl_replica *r = &shared->replicas[i];
+        count += repl_replica_has(r, offset) && !atomic_load(&r->doubted);
+    }
     return count;
 }
 
@@ -60,7 +62,7 @@ unsigned repl_replicas_stored(struct repl_shared *shared, uint64_t offset)
     for (unsigned i = 0; i < places(shared); i++) {
         struct repl_replica *r = &shared->replicas[i];
         uint64_t stored = atomic_load(&r->disk_offset);
-        count += place_online(r) && stored > 0 && stored >= offset;
+        count += place_online(r) && stored > 0 && stored >= offset && !atomic_load(&r->doubted);
     }
     return count;
 }

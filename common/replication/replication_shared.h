@@ -84,6 +84,9 @@ struct repl_replica {
     _Atomic(uint64_t) disk_offset;          /* its append-only file has so much; the same */
     _Atomic(uint64_t) ack_us;               /* monotonic; w: the link's lcore */
     _Atomic(uint64_t) payload_bytes;        /* of the snapshot that it reads, or 0; the same */
+    /* A newer link has the same address, and this one has not acknowledged since, so it may be that
+     * replica's dead connection. WAIT does not count it. Set by control, cleared by the lcore. */
+    _Atomic(bool) doubted;
 };
 
 /* What comes from our primary; w: the lcore of the link; relaxed. */

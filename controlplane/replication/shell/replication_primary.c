@@ -204,12 +204,24 @@ static void places_tell(struct repl_shell *s)
     atomic_store_explicit(&s->host.shared->places, places, memory_order_release);
 }
 
+/* The older link is not closed, because replicas behind NAT can have the same address. */
+static void older_links_doubt(struct repl_shell *s, const struct repl_replica_info *card)
+{
+    for (uint32_t place = 0; card->port != 0 && place < REPL_REPLICAS_MAX; place++) {
+        const struct replica_seat *older = s->seats[place];
+        if (older && older->card.port == card->port && strcmp(older->card.host, card->host) == 0)
+            atomic_store(&s->host.shared->replicas[place].doubted, true);
+    }
+}
+
 static void place_take(struct repl_shell *s, struct replica_seat *seat)
 {
     struct repl_replica *r = &s->host.shared->replicas[seat->place];
     struct repl_replica_info *card = must_malloc(sizeof(*card));
     *card = seat->card;
+    older_links_doubt(s, card);
     s->seats[seat->place] = seat;
+    atomic_store_explicit(&r->doubted, false, memory_order_relaxed);
     atomic_store_explicit(&r->state, REPL_REPLICA_WAITING, memory_order_relaxed);
     atomic_store_explicit(&r->loaded, false, memory_order_relaxed);
     atomic_store_explicit(&r->ack_offset, 0, memory_order_relaxed);

@@ -23,6 +23,19 @@ static void test_wait(void **state)
     TEST_SAYS(client, "MULTI\r\nWAIT 5 0\r\nEXEC\r\n", OK "+QUEUED\r\n*1\r\n:1\r\n");
 }
 
+/* The control thread doubts a link when another one arrives from the same address. */
+static void test_a_doubted_link_counts_after_its_next_ack(void **state)
+{
+    ask("PSYNC ? -1\r\n");
+    answer(REPLICA_CONTINUE, repl_log_end(log_of()));
+    TEST_SAYS(client, "SET a 1\r\n", OK);
+    ask("REPLCONF ACK 1000000\r\n");
+    atomic_store(&test_node_shared(node)->repl.replicas[0].doubted, true);
+    TEST_SAYS(client, "WAIT 1 0\r\n", "");
+    ask("REPLCONF ACK 1\r\n");
+    assert_string_equal(test_replies(client, NULL), ":1\r\n");
+}
+
 static void test_wait_ignores_future_offsets(void **state)
 {
     ask("PSYNC ? -1\r\n");
@@ -106,8 +119,11 @@ static void test_waitaof(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(test_wait),      TEST(test_wait_ignores_future_offsets),
-        TEST(test_wait_ends), TEST(test_wait_ends_with_the_role),
+        TEST(test_wait),
+        TEST(test_wait_ignores_future_offsets),
+        TEST(test_a_doubted_link_counts_after_its_next_ack),
+        TEST(test_wait_ends),
+        TEST(test_wait_ends_with_the_role),
         TEST(test_waitaof),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -622,6 +622,7 @@ void replica_link_ack(struct replica_link *link, uint64_t offset, uint64_t store
     /* Writes from before the log began are at offset 0, which the first acknowledgement confirms.
      */
     more |= !atomic_exchange(&place->loaded, true);
+    more |= atomic_load(&place->doubted) && atomic_exchange(&place->doubted, false);
     if (!more)
         return;
     for (uint64_t lcores = atomic_load(&node->repl.waiting_lcores); lcores; lcores &= lcores - 1)
