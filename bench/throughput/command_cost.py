@@ -115,7 +115,7 @@ def measure(program: str, setup: str, cases: list[Case]) -> Costs:
 
 
 def report(label: str, rounds: list[Costs], cases: list[Case]) -> None:
-    costs = {key: Cost(*map(statistics.median, zip(*(each[key] for each in rounds)))) for key in rounds[0]}
+    costs = {key: Cost._make(map(statistics.median, zip(*(each[key] for each in rounds)))) for key in rounds[0]}
     print(f"{label + ', ns per request':58}{'plain':>6}{'production':>12}{'helpers':>9}")
     for case in cases:
         production = costs["production", case]

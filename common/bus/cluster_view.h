@@ -101,8 +101,8 @@ enum cluster_dialect {
 struct cluster_pong {
     uint64_t version;
     uint32_t plain_len, full_len;
-    uint32_t valkey_len;            /* 0: the same as full */
-    uint32_t bare_len;              /* for CLUSTER_DIALECT_RECORDS; 0: the same as for Valkey */
+    uint32_t valkey_len; /* 0: the same as full */
+    uint32_t bare_len;   /* for CLUSTER_DIALECT_RECORDS; 0: the same as for Valkey */
     uint8_t *plain, *full, *valkey, *bare; /* in this object's memory */
     bool exclusive; /* only senders with BUS_MFLAG_VOTERS are answered, so no others can join */
 };

@@ -8,9 +8,9 @@ struct scratch_block {
     uint8_t bytes[];
 };
 
-/* Including its header, each block exactly fills a malloc size class that comes from slabs. A larger
- * one would take pages between the keyspace's slabs. It would leave a hole too small for a slab, and
- * purging that hole splits a huge page. */
+/* Including its header, each block exactly fills a malloc size class that comes from slabs. A
+ * larger one would take pages between the keyspace's slabs. It would leave a hole too small for a
+ * slab, and purging that hole splits a huge page. */
 #define BLOCK_BYTES (4096 - sizeof(struct scratch_block))
 #define BLOCK_BYTES_MAX (8192 - sizeof(struct scratch_block))
 

@@ -59,8 +59,8 @@ struct repl_feed {
     bool in_burst;
     bool shares; /* a bundle stays open after a unit */
     bool behind;
-    bool merge_due; /* even if the log is crowded */
-    bool crowded;   /* repl_spacing.h, until repl_feed_space() */
+    bool merge_due;               /* even if the log is crowded */
+    bool crowded;                 /* repl_spacing.h, until repl_feed_space() */
     uint16_t read_slot;           /* repl_read() has yet to check it … */
     const struct session *reader; /* … if this client continues; only compared */
     uint64_t placed_units;        /* counted by repl_end() */
