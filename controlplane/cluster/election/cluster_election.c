@@ -642,12 +642,13 @@ static void sibling_settle(struct cluster *c, const struct cluster_node *sibling
                  (e->claim_offset == h->offset && strcmp(c->self->id, sibling->id) < 0);
     if (node_has_diverged(c, c->self) != node_has_diverged(c, sibling))
         ahead = node_has_diverged(c, sibling);
+    if (ahead && can_ask(c, sibling))
+        ask(c, sibling, NULL); /* it may have missed the request */
     /* With synchronous replication, the winner still needs a term, and the offsets may grow. */
-    if (ahead || election_votes_suffice(c)) {
-        if (can_ask(c, sibling))
-            ask(c, sibling, NULL); /* it may have missed the request */
+    bool awaits_term =
+        election_votes_suffice(c) && c->sync.phase == SYNC_PREPARING && sync_term_is_obtainable(c);
+    if (ahead || awaits_term)
         return;
-    }
     cluster_log(c, LOG_LEVEL_NOTICE, "Withdrawing from the failover election in favour of %s",
                 sibling->id);
     election_withdraw(c, e->epoch);
