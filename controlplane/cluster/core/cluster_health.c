@@ -7,9 +7,12 @@
 #define REJOIN_SHORTEST_US (500 * MS)
 #define REJOIN_LONGEST_US (5 * SECOND)
 
-/* A voter that the others have failed may still answer this node, and would not vote against it. */
+/* A voter that the others have failed may still answer this node, and would not vote against it.
+ * An implicit voter does not count, because a successor may already be voting in its place. */
 static bool answers_despite_fail(const struct cluster *c, const struct cluster_node *n)
 {
+    if (voter_record_uses_implicit(cluster_voters(c)))
+        return false;
     return node_has(n, BUS_NODE_FAIL) && node_has_records(n) && n->died_us == 0 &&
            voter_verdict(c, c->self, n) == VERDICT_REACHES;
 }
@@ -21,7 +24,8 @@ static bool is_unsuspected(const struct cluster *c, const struct cluster_node *n
 
 static bool is_reached(const struct cluster *c, const struct cluster_node *n, const void *ctx)
 {
-    return node_is_reachable(c, n, ctx) || (!c->stalled && answers_despite_fail(c, n));
+    return node_is_reachable(c, n, ctx) ||
+           ((!c->stalled || n->heard) && answers_despite_fail(c, n));
 }
 
 /* The short minority after a stall is not reported. */
