@@ -204,12 +204,11 @@ static inline void rows_interrupt(struct burst *b)
     b->fresh = b->replaces_begun = false;
 }
 
-hot_inline bool command_execute_simple(struct command_hint *hint, unsigned issued,
-                                       enum simple_lock lock)
+static hot_inline void simple_call_init(struct call *c, struct command_hint *hint)
 {
     struct session *s = hint->session;
     struct worker *w = s->worker;
-    struct call c = {
+    *c = (struct call){
         .worker = w,
         .session = s,
         .ks = w->ks,
@@ -218,29 +217,48 @@ hot_inline bool command_execute_simple(struct command_hint *hint, unsigned issue
         .argv = hint->argv,
         .argc = hint->argc,
         .database = hint->database,
-        .first_key = &hint->first.key,
         .keys = &hint->first.key,
         .key_count = 1,
     };
-    bool is_short = lock == SIMPLE_IN_RUN ||
-                    (hint->traits & issued & TRAIT_SHORT && command_hint_is_small(hint));
+    c->first_key = c->keys;
     rows_interrupt(&w->exec->burst);
-    s->last_command = c.command->id;
+    s->last_command = hint->command->id;
+}
+
+hot_inline void command_execute_simple(struct command_hint *hint, unsigned issued)
+{
+    struct call c;
+    simple_call_init(&c, hint);
+    bool is_short = hint->traits & issued & TRAIT_SHORT && command_hint_is_small(hint);
     size_t replied_before = call_begin(&c, is_short);
-    if (lock == SIMPLE_LOCKS && c.command->flags & CMD_LOCK_KEYS) {
+    if (c.command->flags & CMD_LOCK_KEYS)
         run_locking_one(&c, hint);
-    } else {
+    else
         call_handle_as(&c, hint);
-        blocking_serve(w);
-    }
-    if (lock == SIMPLE_IN_RUN && likely_false(c.verdict != CALL_DONE || c.ks->met_claim)) {
-        c.ks->met_claim = false;
-        if (c.verdict != CALL_DONE) {
-            outbuf_truncate(c.reply->out, c.reply->out->len - replied_before);
-            return false;
-        }
-    }
+    blocking_serve(c.worker);
     call_end(&c, is_short, replied_before);
+}
+
+void run_call_begin(struct call *c, struct command_hint *hint)
+{
+    simple_call_init(c, hint);
+    timing_start(c->worker);
+    repl_runs(c->worker, c->database);
+}
+
+hot_inline bool run_call_execute(struct call *c, const struct command_hint *hint, bool logs)
+{
+    struct reply *reply = c->reply;
+    struct outbuf *out = reply->out;
+    size_t before = out->len;
+    reply->failed = false;
+    call_handle_in_run(c, hint, logs);
+    size_t replied = out->len - before;
+    if (likely_false(c->verdict != CALL_DONE)) {
+        outbuf_truncate(out, replied);
+        return false;
+    }
+    call_account(c, true, replied);
     return true;
 }
 

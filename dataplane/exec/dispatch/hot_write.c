@@ -48,24 +48,44 @@ static inline unsigned run_issue(const struct command_hint *hint)
     return issued & TRAIT_SET ? issued : 0;
 }
 
+/* Prepares the call for the next command. Returns false if that ends the run. The shift is serial,
+ * so a command that repeats the client, the name and the key keeps the call and its admission. */
+static inline bool run_advance(struct call *c, struct command_hint *next, uint16_t slot,
+                               unsigned *issued)
+{
+    bool same_client = next->session == c->session;
+    if (same_client && next->again && next->repeats_key) {
+        c->argv = next->argv;
+        return command_hint_is_small(next) && pass_covers_write(c->worker) &&
+               (!c->worker->exec->burst.pass.rules || pass_admit(next, *issued));
+    }
+    if (!hot_write_may_join(next, slot))
+        return false;
+    if (!same_client)
+        *issued = run_issue(next);
+    if (!pass_admit(next, *issued))
+        return false;
+    run_call_begin(c, next);
+    return true;
+}
+
 /* [locked] The first command has been admitted. Returns the number of commands executed. */
-static uint32_t run_execute(struct command_hint *hint, uint32_t count, unsigned issued,
+static uint32_t run_execute(struct command_hint *hint, uint32_t count, unsigned issued, bool logs,
                             uint64_t until_tsc)
 {
-    struct worker *w = hint->session->worker;
+    const struct worker *w = hint->session->worker;
+    struct ks *ks = w->ks;
     uint16_t slot = hint->first.key.slot;
-    uint32_t done = 0;
-    uint32_t users = pass_users_version();
-    while (command_execute_simple(hint, issued, SIMPLE_IN_RUN)) {
-        const struct session *s = hint++->session;
-        if (++done == count || w->tsc > until_tsc || !hot_write_may_join(hint, slot) ||
-            !ks_run_continues(w->ks) || users != pass_users_version())
-            break;
-        if (hint->session != s)
-            issued = run_issue(hint);
-        if (!pass_admit(hint, issued))
+    uint32_t done = 0, users = pass_users_version();
+    struct call c;
+    run_call_begin(&c, hint);
+    ks->writes = true;
+    while (run_call_execute(&c, hint++, logs)) {
+        if (++done == count || w->tsc > until_tsc || !ks_run_continues(ks) ||
+            users != pass_users_version() || !run_advance(&c, hint, slot, &issued))
             break;
     }
+    ks->writes = ks->met_claim = false;
     return done;
 }
 
@@ -83,7 +103,7 @@ uint32_t hot_writes_run(struct command_hint *hint, uint32_t count, uint16_t slot
         repl_share_resume(w, hint->session);
         repl_begin(w, false);
     }
-    uint32_t done = run_execute(hint, count, issued, until_tsc);
+    uint32_t done = run_execute(hint, count, issued, logs, until_tsc);
     if (logs) {
         (void)repl_end(w);
         repl_read(w, slot); /* for commands that have changed nothing */

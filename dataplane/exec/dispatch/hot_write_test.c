@@ -47,6 +47,8 @@ static void burst_parse(struct burst_input *in, struct test_client *client, char
                                              .argv = in->words[i],
                                              .argc = argc,
                                              .request_bytes = (uint32_t)(at - request)};
+        in->hints[i].again = i > 0 && in->hints[i - 1].argc == argc &&
+                             slice_equal(in->words[i - 1][0], in->words[i][0]);
     }
 }
 

@@ -132,7 +132,7 @@ static hot_noinline uint32_t simple_run(struct command_hint *hint, uint32_t coun
     do {
         if (done + KS_VALUES_AHEAD < count)
             command_prefetch_again(w->ks, &hint[KS_VALUES_AHEAD]);
-        command_execute_simple(hint++, issued, SIMPLE_LOCKS);
+        command_execute_simple(hint++, issued);
         if (likely_false(!admit_session_is_plain(s)))
             return done + !session_is_postponed(s);
     } while (++done < count && hint->session == s && timing_is_pending(w) &&

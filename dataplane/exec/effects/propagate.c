@@ -94,6 +94,17 @@ static hot_noinline void reads_note(const struct call *c, bool logged)
     }
 }
 
+/* Calls the handler within a unit. */
+static hot_inline void handler_call(struct call *c)
+{
+    uint32_t oom_count = reply_oom_count;
+    c->command->handler(c);
+    /* It ran out of memory half-way, and a replica or the AOF would do all of it. */
+    if (likely_false(reply_oom_count != oom_count) && c->verdict != CALL_CONTINUES &&
+        c->reply->failed && c->worker->repl->unit.changed)
+        c->worker->repl->unit.lost = true;
+}
+
 /* `simple` is as for call_handle_as(). It is a constant in each caller, and removes the cases that
  * such a command cannot have. */
 static hot_inline void handle_logged(struct call *c, const struct command_hint *simple)
@@ -106,27 +117,21 @@ static hot_inline void handle_logged(struct call *c, const struct command_hint *
         repl_share_suspend(w);
     else if (simple || likely_true(!c->nested))
         repl_share_resume(w, c->session);
-    bool may_log = !only_reads(c->command), outer = may_log && repl_begin(w, late);
+    bool outer = !only_reads(c->command) && repl_begin(w, late);
     if (!simple && outer)
         w->repl->unit.keyless = command_publishes(c->command);
     if (!simple && outer && c->paced)
         repl_pace(w, pace, c);
     repl_runs(w, c->database);
-    uint32_t oom_count = reply_oom_count;
-    c->command->handler(c);
+    handler_call(c);
     if (likely_false(c->verdict == CALL_CONTINUES))
         return; /* work_take_over() */
-    /* It ran out of memory half-way, and a replica or the AOF would do all of it. */
-    if (likely_false(c->reply->failed) && reply_oom_count != oom_count && w->repl->unit.changed)
-        w->repl->unit.lost = true;
     if (gate_holds(w))
         gate_tell(c);
     if (!simple)
         repl_ran(w, c->argv, c->argc);
     else if (outer)
         repl_ran_request(w, c->argv, c->argc, command_hint_request(simple));
-    else if (may_log) /* only a run on a hot slot encloses a simple command */
-        seq_note(c, repl_run_next(w, c->argv, c->argc, command_hint_request(simple)));
     if (outer)
         call_log_end(c);
     bool logged = w->repl->placed_units != placed_before;
@@ -143,6 +148,14 @@ hot_flatten __attribute__((nonnull)) void call_handle_simple_logged(struct call 
                                                                     const struct command_hint *hint)
 {
     handle_logged(c, hint);
+}
+
+hot_flatten void call_handle_in_run(struct call *c, const struct command_hint *hint, bool logs)
+{
+    call_keep(c);
+    handler_call(c);
+    if (logs)
+        seq_note(c, repl_run_next(c->worker, c->argv, c->argc, command_hint_request(hint)));
 }
 
 void row_log_begin(struct session *s)

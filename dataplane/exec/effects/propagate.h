@@ -36,6 +36,10 @@ static inline void call_handle(struct call *c)
     call_handle_as(c, NULL);
 }
 
+/* The same for a simple write in a run (hot_write.h), which has set ks->writes. If logs is set, it
+ * has also begun the unit. */
+void call_handle_in_run(struct call *c, const struct command_hint *hint, bool logs);
+
 /* While the log is on, these bracket a write that a specialised handler executes without a call. */
 void row_log_begin(struct session *s);
 void row_log_end(const struct command_hint *hint);

@@ -46,8 +46,8 @@ static inline void timing_add(struct session *s, const struct command *command,
     struct exec_worker *exec = s->worker->exec;
     struct timing_group *g = &exec->burst.timing;
     uint32_t *grouped = &exec->command_stats[command->id].grouped;
-    g->first[g->command_count] = (struct grouped_call){command, s, argv, argc};
-    g->command_count += *grouped == 0; /* a branch would be mispredicted in a mix */
+    if (*grouped == 0)
+        g->first[g->command_count++] = (struct grouped_call){command, s, argv, argc};
     *grouped += calls;
     g->calls += calls;
 }
