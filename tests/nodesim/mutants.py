@@ -30,7 +30,7 @@ MUTANTS = (
     ("seeds", "aof_files.c", "slice_from(text, len)) && fsync(fd) == 0", "slice_from(text, len))"),
     ("seeds", "nodes_file.c", "else if (fsync(fd) != 0)", "else if (false)"),
     ("seeds", "cluster_vote.c", "vote->frame, vote->ticket);", "vote->frame, 0);"),
-    ("seeds", "replication_shared.c", "(&shared->replicas[i], offset);", "(&shared->replicas[i], offset / 2);"),
+    ("seeds", "replication_shared.c", "count += repl_replica_has(r, offset)", "count += repl_replica_has(r, offset / 2)"),
     ("seeds", "ids.c", "offset <= ids->second_offset", "true"),
     ("seeds", "aof.c", "(parts[0].data + skip)", "(parts[0].data)"),
     ("seeds", "repl_merge.c", "(l, part->last_database)", "(l, part->first_database)"),

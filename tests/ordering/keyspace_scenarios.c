@@ -48,6 +48,7 @@ static void set_fast(struct ks *ks, const struct key *key, uint8_t value)
 {
     struct ks_replaces series;
     struct ks_lookup lookup = {.key = *key, .seen = ks_prefetch_entry(ks, key)};
+    lookup.key.seen_at = 1; /* a wrong position only costs a search */
     CHECK(ks_replaces_begin(ks, &series));
     model_assume(ks_replace(ks, &series, &lookup, slice_from(&value, 1)));
 }

@@ -74,6 +74,7 @@ static void *writer_main(void *arg)
         bool fast = ks_replaces_begin(ks, &all);
         for (unsigned j = 0; j < 2; j++) {
             lookups[j].seen = ks_prefetch_entry(ks, &lookups[j].key);
+            lookups[j].key.seen_at = 1;
             int64_t expiry_ms = i % 5 ? EXPIRY_NONE : ks->now_ms + 1000;
             if (fast && (i % 5 ? ks_replace(ks, &all, &lookups[j], value)
                                : ks_replace_with_expiry(ks, &all, &lookups[j], value, expiry_ms)))
@@ -205,6 +206,7 @@ static void *pair_main(void *arg)
         struct ks_replaces all;
         bool fast = ks_replaces_begin(ks, &all);
         mine.seen = ks_prefetch_entry(ks, &mine.key);
+        mine.key.seen_at = 1;
         if (i % 16 == 0 && p->racer.index == 1 && clock_now_us() > end_us)
             atomic_store(&last_pair, i); /* the other thread has not passed this round yet */
         pair_meet(p, i);
