@@ -90,10 +90,11 @@ static void each_waiting_command_runs_once_and_in_order(void **state)
     }
 }
 
-/* The other client has a turn after each writer has had one, as it would without shifts. */
+/* The other client has a turn after the writers, and not after their first burst. An iteration that
+ * runs out of time ends the turns of its burst early, so the count may be below the total. */
 static void waiting_clients_keep_their_turns(void **state)
 {
-    enum { CLIENTS = 20, DEPTH = 40 };
+    enum { CLIENTS = 20, DEPTH = 40, BURST = 64 };
     struct peer *peers[CLIENTS], *other = peer_open(*state);
     char pipeline[DEPTH * (sizeof(INCR) - 1)];
     for (unsigned n = 0; n < DEPTH; n++)
@@ -105,7 +106,8 @@ static void waiting_clients_keep_their_turns(void **state)
     peer_rounds(other, 10 * ROUNDS);
     SEND(other, GET);
     shifts_refused = false;
-    peer_expect(other, "$3\r\n800\r\n");
+    const char *reply = (const char *)peer_bytes(other, strlen("$3\r\n800\r\n"));
+    assert_in_range(strtoul(reply + strlen("$3\r\n"), NULL, 10), 3 * BURST, CLIENTS * DEPTH);
     for (unsigned i = 0; i < CLIENTS; i++)
         peer_abort(peers[i]);
     peer_close(other);
