@@ -41,8 +41,8 @@ struct timing_group {
     uint32_t mixed_until_sample; /* groups of different commands */
     bool wants_sample;           /* for the next burst */
     bool samples;                /* this burst times its short commands alone, except in rows */
-    /* The first call of each command. GET and SET can join a full group, and timing_add() needs a
-     * spare element. */
+    /* The first call of each command. Rows of GET and SET can join a full group, and so can the
+     * call that ends it. */
     struct grouped_call {
         const struct command *command;
         struct session *session;
