@@ -204,12 +204,13 @@ static void places_tell(struct repl_shell *s)
     atomic_store_explicit(&s->host.shared->places, places, memory_order_release);
 }
 
-/* The older link is not closed, because replicas behind NAT can have the same address. */
-static void older_links_doubt(struct repl_shell *s, const struct repl_replica_info *card)
+/* Excludes older links with the new replica's address from WAIT until their next ACK. They are not
+ * closed, because NAT can give different replicas the same address. */
+static void older_links_doubt(struct repl_shell *s, const struct repl_replica_info *info)
 {
-    for (uint32_t place = 0; card->port != 0 && place < REPL_REPLICAS_MAX; place++) {
+    for (uint32_t place = 0; info->port != 0 && place < REPL_REPLICAS_MAX; place++) {
         const struct replica_seat *older = s->seats[place];
-        if (older && older->card.port == card->port && strcmp(older->card.host, card->host) == 0)
+        if (older && older->card.port == info->port && strcmp(older->card.host, info->host) == 0)
             atomic_store(&s->host.shared->replicas[place].doubted, true);
     }
 }

@@ -1,5 +1,5 @@
 /* Executes consecutive short writes to a hot slot as a *run* (hot_slot.h), which takes the slot's
- * lock and its place in the log once. The commands pass the usual stages of the pipeline.
+ * lock and its place in the log once. Repeated writes to one key also share their call.
  *
  * Owner: the lcore. */
 #pragma once
