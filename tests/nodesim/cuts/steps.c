@@ -58,6 +58,13 @@ __attribute__((format(printf, 2, 3))) static void insist(unsigned node, const ch
     }
 }
 
+static bool requires_coverage(void)
+{
+    struct rng rng;
+    plan_rng(&rng, RNG_DIRECTIVES);
+    return rng_below(&rng, 2) == 0;
+}
+
 static void node_create(unsigned node)
 {
     struct server *n = &nodes[node];
@@ -75,6 +82,9 @@ static void node_create(unsigned node)
                 "cluster-replica-validity-factor 0\ncluster-allow-replica-migration no\n"
                 "cluster-node-timeout %u\ncluster-manual-failover-timeout %llu\n",
                 plan.node_timeout_ms, MANUAL_TIMEOUT_NS / MS);
+    /* Full coverage stops a node as soon as any primary fails, which can hide a second writer. */
+    if (!requires_coverage())
+        text_printf(&t, "cluster-require-full-coverage no\n");
     if (n->is_arbiter)
         text_printf(&t, "cluster-arbiter yes\n");
     else if (layout->is_sync)
