@@ -224,6 +224,20 @@ static void voters_in_a_minority_vouch_for_each_other(void **state)
     assert_in_range(test_net_until(net, 1400, writes_again), 900, 1400);
 }
 
+/* Node 1 reaches only nodes 0 and 2. A successor of node 0 could make a majority with 3 and 4. */
+static void a_failed_implicit_voter_makes_no_majority(void **state)
+{
+    start(5, 5);
+    node(1)->config.require_full_coverage = false;
+    cuts[0] = 1u << 2 | 1u << 3 | 1u << 4;
+    test_net_run(net, 4000);
+    assert_int_equal(test_net_flags(net, 1, 0) & BUS_NODE_FAIL, BUS_NODE_FAIL);
+    assert_true(cluster_state_ok(node(1)));
+    cuts[1] = 1u << 3 | 1u << 4;
+    test_net_run(net, 4000);
+    assert_false(cluster_state_ok(node(1)));
+}
+
 /* Node 1 has voted for node 5, which has become silent and may have replaced node 2. */
 static void an_open_vote_prevents_a_vouch(void **state)
 {
@@ -365,6 +379,7 @@ int main(void)
         cmocka_unit_test_teardown(a_demoted_primary_names_the_new_owner, end),
         cmocka_unit_test_teardown(a_voter_that_reaches_the_primary_denies, end),
         cmocka_unit_test_teardown(voters_in_a_minority_vouch_for_each_other, end),
+        cmocka_unit_test_teardown(a_failed_implicit_voter_makes_no_majority, end),
         cmocka_unit_test_teardown(an_open_vote_prevents_a_vouch, end),
         cmocka_unit_test_teardown(the_end_of_a_doubt_restarts_the_election, end),
         cmocka_unit_test_teardown(a_successor_deletes_the_keys_of_a_slot_that_its_primary_lost,
