@@ -34,6 +34,18 @@ static void mfstart_send(struct cluster *c)
     cluster_send_take(c, cluster_link_to(primary)->id, cluster_build_plain(c, BUS_MFSTART, 0));
 }
 
+/* This node's own link may have just been cut, which it would notice only after the timeout. */
+static void mfstart_detour(struct cluster *c)
+{
+    struct election *e = &c->election;
+    if (e->manual != MANUAL_STOPPING || e->detour_us == 0 || c->now_us < e->detour_us)
+        return;
+    const struct cluster_node *primary = c->self->primary;
+    e->detour_us = 0;
+    if (primary && primary->inbound && node_has_records(primary))
+        cluster_send_take(c, primary->inbound->id, cluster_build_plain(c, BUS_MFSTART, 0));
+}
+
 /* The election needs its epoch on the disk. Saving that first keeps a slow disk of this node from
  * prolonging the primary's write pause. */
 static void pause_request(struct cluster *c)
@@ -42,6 +54,7 @@ static void pause_request(struct cluster *c)
     if (e->manual != MANUAL_STOPPING || e->manual_asked || e->reserved_ticket > c->ticket_durable)
         return;
     e->manual_asked = true;
+    e->detour_us = c->now_us + MFSTART_TRANSIT_US;
     mfstart_send(c);
 }
 
@@ -65,6 +78,7 @@ static void manual_begin(struct cluster *c, enum manual_state state)
 {
     c->election.manual = state;
     c->election.manual_asked = false;
+    c->election.detour_us = 0;
     c->election.manual_begin_us = c->now_us;
     manual_limit_set(c, PAUSE_SHORTEST_US);
     manual_extend(c, PAUSE_SHORTEST_US);
@@ -273,11 +287,17 @@ bool election_successor_is_known(const struct cluster *c)
     return candidates <= 1 || silent == 0;
 }
 
+/* The request is not repeated, and this node's own link may have just been cut. It therefore also
+ * goes on the successor's link. */
 void election_step_down(struct cluster *c)
 {
     const struct cluster_node *successor = election_successor(c);
-    if (successor)
-        cluster_message_send(c, successor, ELECTION_SUCCEED, slice_str(""));
+    if (!successor)
+        return;
+    cluster_message_send(c, successor, ELECTION_SUCCEED, slice_str(""));
+    if (successor->inbound && successor->inbound != cluster_link_to(successor))
+        cluster_send_take(c, successor->inbound->id,
+                          cluster_build_module(c, ELECTION_SUCCEED, slice_str("")));
 }
 
 /* PAUSED does not name an attempt, so a retry can accept one that preceded its MFSTART. That
@@ -454,6 +474,7 @@ void manual_tick(struct cluster *c)
         timeout_cause_log(c);
         manual_end(c);
     }
+    mfstart_detour(c);
     if (pausing && c->now_us >= e->pause_end_us) {
         cluster_log(c, LOG_LEVEL_WARNING, "Manual failover timed out.");
         pause_end(c, true);
@@ -468,6 +489,8 @@ uint64_t manual_next_us(const struct cluster *c)
     uint64_t next_us = UINT64_MAX;
     if (e->manual != MANUAL_NONE)
         next_us = e->manual_end_us;
+    if (e->manual == MANUAL_STOPPING && e->detour_us != 0 && e->detour_us < next_us)
+        next_us = e->detour_us;
     if ((e->pause == PAUSE_STOPPING || e->pause == PAUSE_STOPPED) && e->pause_end_us < next_us)
         next_us = e->pause_end_us;
     if (e->pause == PAUSE_STOPPED && e->pause_ping_us < next_us)
