@@ -11,6 +11,7 @@
 #include <string.h>
 #include "cluster_election.h"
 #include "cluster_eligibility.h"
+#include "numbers.h"
 #include "sync.h"
 
 #define OFFSETS_WAIT_US (500 * MS)
@@ -24,7 +25,7 @@
 #define OVERTAKEN_US SECOND /* for the vote of a node that has moved on to a later epoch */
 #define TIMEOUT_SHORTEST_US (2 * SECOND)
 #define TIMEOUTS 2             /* node timeouts to get the votes in */
-#define STUCK_US (60 * SECOND) /* the longest pause after an attempt that failed for a doubt */
+#define STUCK_US (60 * SECOND) /* the longest pause after an attempt that voters refused */
 #define RETRY_SPREAD_US (500 * MS)
 
 /* ---- the epoch of the next election ---- */
@@ -86,7 +87,7 @@ static const char *voters_obstacle(const struct cluster *c)
     if (!sync_term_is_obtainable(c))
         return "this replica does not reach a majority of its shard's witnesses";
     if (c->now_us < e->stuck_until_us && voters_versions(c) == e->voters_versions)
-        return "a voter is in a minority, and too few of the others can vouch for it";
+        return "a voter has refused its vote, and has logged why";
     return NULL;
 }
 
@@ -389,9 +390,9 @@ static void held_votes_release(struct cluster *c)
     c->election.held_epoch = 0;
 }
 
-static bool voted_or_doubts(const struct cluster *c, const struct cluster_node *n, const void *ctx)
+static bool voted_or_refuses(const struct cluster *c, const struct cluster_node *n, const void *ctx)
 {
-    return vote_of(c, n) & VOTE_GIVEN || c->now_us - n->election.doubted_us < 2 * REPEAT_US;
+    return vote_of(c, n) & VOTE_GIVEN || c->now_us - n->election.refused_us < 2 * REPEAT_US;
 }
 
 static bool has_voted_or_may(const struct cluster *c, const struct cluster_node *n, const void *ctx)
@@ -434,7 +435,7 @@ static void asking_advance(struct cluster *c)
     /* A manual failover has its own timeout, but must not delay a failed primary's replacement. */
     if (node_has(primary, BUS_NODE_FAIL) && c->now_us >= e->asked_us + attempt_us(c)) {
         cluster_log(c, LOG_LEVEL_WARNING, "Failover attempt expired.");
-        if (!election_votes_suffice(c) && cluster_is_quorum(c, voted_or_doubts, NULL))
+        if (!election_votes_suffice(c) && cluster_is_quorum(c, voted_or_refuses, NULL))
             e->stuck_until_us = c->now_us + STUCK_US;
         election_again(c, rng_below(&c->rng, RETRY_SPREAD_US));
         return;
@@ -503,7 +504,7 @@ static void failure_advance(struct cluster *c)
     const struct cluster_node *primary = c->self->primary;
     if (!node_has(primary, BUS_NODE_PFAIL | BUS_NODE_FAIL)) {
         election_abandon(c);
-        e->down_us = 0;
+        e->down_us = e->stuck_until_us = 0;
         e->obstacle = NULL;
         return;
     }
@@ -632,6 +633,14 @@ void election_on_auth_ack(struct cluster *c, struct cluster_node *sender,
     election_advance(c);
 }
 
+void election_barred_take(struct cluster *c, struct cluster_node *sender,
+                          const struct bus_message *m)
+{
+    uint64_t epoch;
+    if (parse_u64(m->module.payload, &epoch) && epoch == c->election.epoch)
+        sender->election.refused_us = c->now_us;
+}
+
 /* Two replicas of one primary would split the votes, and each voter would then refuse the other
  * one for two node timeouts. The one with the worse rank therefore withdraws. */
 static void sibling_settle(struct cluster *c, const struct cluster_node *sibling,
@@ -711,6 +720,7 @@ void election_on_gone(struct cluster *c, struct cluster_node *node)
 /* The new voters may not know of an election that the old ones have decided in this epoch. */
 void election_on_voters(struct cluster *c)
 {
+    c->election.stuck_until_us = 0;
     if (c->election.state == ELECTION_ASKING)
         election_again(c, 0);
 }

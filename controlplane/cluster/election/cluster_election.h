@@ -51,7 +51,7 @@ void election_validate(const struct cluster *c);
 
 void election_on_auth_request(struct cluster *c, struct cluster_node *sender,
                               const struct bus_message *m);
-cluster_message_handler election_withdraw_take;
+cluster_message_handler election_withdraw_take, election_barred_take;
 /* Frees the votes. From now on this node votes only in epochs after c->last_vote_epoch. */
 void election_votes_forget(struct cluster *c);
 

@@ -9,6 +9,8 @@
  * of a failed primary may get a vote in an epoch below the current one, if this node has not voted
  * in that epoch. And the pause after a vote bars only the candidate's siblings, until it withdraws.
  */
+#include <inttypes.h>
+#include <stdio.h>
 #include <string.h>
 #include "cluster_election.h"
 #include "cluster_eligibility.h"
@@ -16,6 +18,9 @@
 #include "sync.h"
 
 #define VOTE_PAUSE 2 /* node timeouts between two votes for replicas of one failed primary */
+
+static const char missed_migration[] =
+    "it has missed a slot migration of its shard and has not caught up";
 
 /* The candidate knows of a quorum. This voter may still lack the other voters' records. */
 static bool is_down(const struct cluster_node *primary)
@@ -121,7 +126,7 @@ static const char *vote_obstacle(const struct cluster *c, const struct cluster_n
     if (sync_governs(c, sender, &member))
         return member ? NULL : "it is not in the in-sync set of its shard";
     if (election_bars_absent(c, sender))
-        return "it has missed a slot migration of its shard and has not caught up";
+        return missed_migration;
     if (h->offset == 0 && !forced && sibling_has_data(c, sender))
         return "it has no data, but another replica of its master does";
     return NULL;
@@ -211,6 +216,14 @@ static void denial_log(struct cluster *c, struct cluster_node *candidate, uint64
                 (unsigned long long)epoch, reason);
 }
 
+/* A replica does not learn of its own mark, and would stand in one epoch after another. */
+static void bar_tell(struct cluster *c, const struct cluster_node *candidate, uint64_t epoch)
+{
+    char text[21];
+    snprintf(text, sizeof(text), "%" PRIu64, epoch);
+    cluster_message_send(c, candidate, ELECTION_BARRED, slice_str(text));
+}
+
 void election_on_auth_request(struct cluster *c, struct cluster_node *sender,
                               const struct bus_message *m)
 {
@@ -230,6 +243,8 @@ void election_on_auth_request(struct cluster *c, struct cluster_node *sender,
         /* Its primary may have told only us of its last epoch: the next request can have it. */
         if (owner != c->self)
             cluster_send_take(c, cluster_link_to(sender)->id, cluster_build_update(c, owner));
+    } else if (obstacle == missed_migration) {
+        bar_tell(c, sender, h->current_epoch);
     } else if (!obstacle && may_be_replaced(c) && !vouch_suffices(c, h->current_epoch)) {
         obstacle = "this node has just started, stalled or been in a minority, and may itself have "
                    "been replaced";

@@ -77,7 +77,7 @@ static void doubt_relay(struct cluster *c, struct vouch vouch)
     /* Each voucher for this candidate's own primary would promise not to vote for the candidate. */
     if (vouch.voter == c->self->primary)
         return;
-    vouch.voter->election.doubted_us = c->now_us;
+    vouch.voter->election.refused_us = c->now_us;
     for (uint32_t i = 0; i < c->node_count; i++) {
         const struct cluster_node *n = c->nodes[i];
         if (node_votes(c, n) && n != vouch.voter)

@@ -65,7 +65,7 @@ struct election {
 
     /* The latest epoch for which this node has vouched, and the save that covers it. */
     uint64_t promised_epoch, promised_ticket;
-    /* After an attempt that failed for a voter's doubt, the next one waits until this time, or
+    /* After an attempt that failed for doubts or bars, the next one waits until this time, or
      * until the sum of the versions of the voters' records differs from that at the attempt's
      * start. */
     uint64_t stuck_until_us, voters_versions;
@@ -99,7 +99,7 @@ struct election_node {
     uint64_t promised_epoch;   /* of a voter: its replicas get no vote up to this epoch */
     uint64_t voucher_epoch;    /* it has vouched for this node in that epoch */
     uint32_t vouchers_relayed; /* to it, since this candidate's last round of requests */
-    uint64_t doubted_us;       /* when it last answered this candidate with a doubt */
+    uint64_t refused_us;       /* when it last answered this candidate with a doubt or a bar */
     bool concurrent;           /* its headers have BUS_MFLAG_CONCURRENT */
     uint64_t acked_epoch;      /* its last vote for us */
     uint64_t epoch;            /* currentEpoch of its last header */

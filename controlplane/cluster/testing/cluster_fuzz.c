@@ -159,8 +159,8 @@ static void records_write(struct world *w, struct bus_writer *writer)
 {
     struct text text = {0};
     uint8_t slots[BUS_SLOTS_SIZE], version[8];
-    enum { RECORD_TYPES = NODE_ALERT + 1 - RECORDS_SUMS, VOUCH_TYPES = 4 };
-    unsigned type = take(&w->in) % (RECORD_TYPES + VOUCH_TYPES), bits = take(&w->in);
+    enum { RECORD_TYPES = NODE_ALERT + 1 - RECORDS_SUMS, ELECTION_TYPES = 5 };
+    unsigned type = take(&w->in) % (RECORD_TYPES + ELECTION_TYPES), bits = take(&w->in);
     const char *id = ids[take(&w->in) % NODES];
     type += type < RECORD_TYPES ? RECORDS_SUMS : ELECTION_DOUBT - RECORD_TYPES;
     if (type == RECORDS) {
@@ -191,6 +191,8 @@ static void records_write(struct world *w, struct bus_writer *writer)
         bus_store64(version, bits & 128 ? UINT64_MAX >> (bits & 31) : bits);
         text_append(&text, id, BUS_NAME_SIZE);
         text_append(&text, (const char *)version, sizeof(version));
+    } else if (type == ELECTION_BARRED) {
+        text_printf(&text, "%u", bits);
     } else {
         text_printf(&text, "%u %s", bits, id);
     }

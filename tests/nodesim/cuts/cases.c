@@ -37,6 +37,9 @@ const char *const known_cases[] = {
     "uneven stall:C link:B:C+start:C",
     "pairs/sync link:C:B+link:A:B migrate:C:A",
     "uneven/sync bus:A:b kill:B failover:a",
+    "pairs send:C:c+link:A:C migrate:B:C send:C:B",
+    "pairs/sync dial:A:a+sigterm:A",
+    "pairs dial:a:A+sigterm:A",
     NULL,
 };
 
