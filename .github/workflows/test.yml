@@ -9,7 +9,7 @@ on:
   workflow_dispatch:
     inputs:
       nightly:
-        description: Run the full tier and a soak
+        description: Run the nightly tests
         type: boolean
 
 permissions:
@@ -21,18 +21,23 @@ concurrency:
 
 jobs:
   test:
-    runs-on: ubuntu-24.04
+    # The suite kubernetes needs cgroup v1, which GitHub's runners lack. The repository variable KUBERNETES_RUNNER is the
+    # label of a runner that has it, with Docker and 6 GB of free memory.
+    runs-on: ${{ matrix.tier == 'kubernetes' && vars.KUBERNETES_RUNNER || 'ubuntu-24.04' }}
     strategy:
       fail-fast: false
       matrix:
-        tier: ${{ fromJSON((github.event_name == 'schedule' || inputs.nightly) && '["full", "soak"]' || '["ci"]') }}
+        tier: >-
+          ${{ fromJSON((github.event_name == 'schedule' || inputs.nightly)
+          && '["full", "after-full", "soak", "kubernetes"]' || '["ci"]') }}
     env:
       SLOTWIRE_PEERS: /var/tmp/slotwire-peers # shared by all builds
       SLOTWIRE_REQUIRE_PEERS: 1
     container:
       image: debian:12
       # The tests create network namespaces, TAP devices and mounts. --init reaps orphaned node processes.
-      options: --privileged --init
+      # podman builds the image for Kubernetes in /tmp, and its overlay driver cannot use the container's own overlay.
+      options: --privileged --init ${{ matrix.tier == 'kubernetes' && '--volume /tmp' || '' }}
     steps:
       # Without git, the checkout action downloads a tarball that has no history.
       - name: Install git
@@ -69,10 +74,26 @@ jobs:
         timeout-minutes: 300
         run: scripts/test --full
 
+      - name: Run the tests that the full tier omits
+        if: matrix.tier == 'after-full'
+        timeout-minutes: 120
+        run: scripts/test --after-full
+
       - name: Run the random tests with new seeds
         if: matrix.tier == 'soak'
         timeout-minutes: 180
         run: scripts/test --soak 60
+
+      # A skipped test does not fail a run, so the warning shows that nothing was tested. tests/kubernetes/run has the same check.
+      - name: Run the trials on Kubernetes
+        if: matrix.tier == 'kubernetes'
+        timeout-minutes: 180
+        run: |
+          if [ -e /sys/fs/cgroup/memory/tasks ]; then
+            scripts/test kubernetes
+          else
+            echo "::warning::Skipped the suite kubernetes: this runner lacks cgroup v1. Set KUBERNETES_RUNNER to one that has it."
+          fi
 
       - name: Keep the logs and the fuzzers' failing inputs
         if: always()
