@@ -158,7 +158,10 @@ static int file_copy(void)
         if (s->p_type == PT_LOAD && s->p_offset == 0)
             s->p_align = 1ull << 32;
     }
-    CHECK(sendfile(copy, from, NULL, bytes) == (ssize_t)bytes);
+    for (ssize_t sent; bytes > 0; bytes -= (size_t)sent) {
+        sent = sendfile(copy, from, NULL, bytes); /* stops early at a signal, such as SIGSTOP */
+        CHECK(sent > 0);
+    }
     CHECK(pwrite(copy, segments, sizeof(segments), (off_t)file.e_phoff) == sizeof(segments));
     close(from);
     return copy;
