@@ -72,11 +72,20 @@ void config_kernel_follow(struct config *config, const char *name)
     }
 }
 
+/* Each CONFIG SET checks all of them, so a name is looked up only once. */
+static int refused_option(size_t row)
+{
+    static _Atomic(int) options_plus_one[count_of(refused)];
+    if (options_plus_one[row] == 0)
+        options_plus_one[row] = config_option_find(slice_str(refused[row].name)) + 1;
+    return options_plus_one[row] - 1;
+}
+
 bool config_kernel_validate(const struct config *config, char err[CONFIG_ERROR_SIZE])
 {
     struct ip_addr source;
     for (size_t i = 0; i < count_of(refused); i++) {
-        if (config_option_is_default(config, config_option_find(slice_str(refused[i].name))))
+        if (config_option_is_default(config, refused_option(i)))
             continue;
         snprintf(err, CONFIG_ERROR_SIZE,
                  "%s needs a DPDK port, because it configures the node's own TCP/IP stack. With "
