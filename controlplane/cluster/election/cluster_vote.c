@@ -19,6 +19,8 @@
 
 #define VOTE_PAUSE 2 /* node timeouts between two votes for replicas of one failed primary */
 
+/* The obstacles that a later epoch would not remove. */
+static const char lacks_data[] = "it has no data, but another replica of its master does";
 static const char missed_migration[] =
     "it has missed a slot migration of its shard and has not caught up";
 
@@ -128,7 +130,7 @@ static const char *vote_obstacle(const struct cluster *c, const struct cluster_n
     if (election_bars_absent(c, sender))
         return missed_migration;
     if (h->offset == 0 && !forced && sibling_has_data(c, sender))
-        return "it has no data, but another replica of its master does";
+        return lacks_data;
     return NULL;
 }
 
@@ -216,7 +218,7 @@ static void denial_log(struct cluster *c, struct cluster_node *candidate, uint64
                 (unsigned long long)epoch, reason);
 }
 
-/* A replica does not learn of its own mark, and would stand in one epoch after another. */
+/* The candidate may not know of the obstacle, and would stand in one epoch after another. */
 static void bar_tell(struct cluster *c, const struct cluster_node *candidate, uint64_t epoch)
 {
     char text[21];
@@ -243,7 +245,7 @@ void election_on_auth_request(struct cluster *c, struct cluster_node *sender,
         /* Its primary may have told only us of its last epoch: the next request can have it. */
         if (owner != c->self)
             cluster_send_take(c, cluster_link_to(sender)->id, cluster_build_update(c, owner));
-    } else if (obstacle == missed_migration) {
+    } else if (obstacle == missed_migration || obstacle == lacks_data) {
         bar_tell(c, sender, h->current_epoch);
     } else if (!obstacle && may_be_replaced(c) && !vouch_suffices(c, h->current_epoch)) {
         obstacle = "this node has just started, stalled or been in a minority, and may itself have "
