@@ -4,11 +4,13 @@
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <cmocka.h>
 #include "pipeline.h"
 #include "cluster_view.h"
 #include "dispatch.h"
+#include "exec_worker.h"
 #include "hot_write.h"
 #include "metrics.h"
 #include "random_command.h"
@@ -93,6 +95,13 @@ static const char *const others[] = {"MULTI",
                                      "READWRITE",
                                      "READONLY",
                                      "PING",
+                                     "ECHO x",
+                                     "DBSIZE",
+                                     "LASTSAVE",
+                                     "TIME x", /* only its refusal is repeatable */
+                                     "LOLWUT",
+                                     "CLUSTERSCAN 0",
+                                     "EVAL return(redis.call('incr',KEYS[1])) 1 n",
                                      "CLIENT REPLY SKIP",
                                      "READONLY",
                                      "DEL k",
@@ -176,24 +185,12 @@ static void requests_make(struct rng *rng, struct test_client **clients,
     }
 }
 
-/* The result of these depends on addresses, or on a random source that the test does not seed. */
-static bool is_repeatable(const struct command *cmd)
-{
-    static const char *const names[] = {"randomkey", "memory|usage"};
-    for (size_t i = 0; i < count_of(names); i++)
-        if (strcmp(cmd->full_name, names[i]) == 0)
-            return false;
-    return true;
-}
-
 /* Takes the commands in turn, so that each is covered. */
 static const struct command *command_next(unsigned *turn)
 {
     const struct command *const *commands = data_commands();
-    do {
-        if (!commands[++*turn])
-            *turn = 0;
-    } while (!is_repeatable(commands[*turn]));
+    if (!commands[++*turn])
+        *turn = 0;
     return commands[*turn];
 }
 
@@ -230,6 +227,10 @@ static uint32_t requests_run(struct command_hint *first, uint32_t count, bool to
     if (!together)
         command_execute(first->session, first->argv, first->argc, NULL);
     uint32_t done = together ? pipeline_run(first, count) : 1;
+    /* With its prefetched keys, MGET may take effect before another client's waiting FLUSHDB. Both
+     * orders are correct, so the test selects the one of a run without the prefetch. */
+    if (first->session->flags & SESSION_PARKED)
+        first->session->worker->exec->lookups_changes = UINT64_MAX;
     return done > 0 ? done : 1; /* a postponed request is dropped */
 }
 
@@ -433,12 +434,54 @@ static void every_data_command_is_the_same_in_the_pipeline(void **state)
         free(texts[i].data);
 }
 
+static bool is_in_lines(const char *name, const char *const *lines, size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        char line[64];
+        snprintf(line, sizeof(line), "%s ", lines[i]);
+        if (strncasecmp(line, name, strlen(name)) == 0 && line[strlen(name)] == ' ')
+            return true;
+    }
+    return false;
+}
+
+static bool is_compared(const struct command *cmd)
+{
+    char name[64];
+    snprintf(name, sizeof(name), "%s", cmd->full_name);
+    char *bar = strchr(name, '|');
+    if (bar)
+        *bar = ' ';
+    for (const struct command *const *data = data_commands(); *data; data++)
+        if (*data == cmd)
+            return true;
+    return is_in_lines(name, others, count_of(others));
+}
+
+/* A command without traits runs in the same way with and without the fast paths. */
+static void every_command_with_traits_is_compared(void **state)
+{
+    unsigned missing = 0;
+    test_node_free(test_node_new(1)); /* fills the table */
+    for (unsigned i = 0; i < command_count(); i++) {
+        const struct command *cmd = command_at(i), *sub = cmd->subcommands;
+        for (; cmd && cmd->name; cmd = sub, sub += sub != NULL) {
+            if (cmd->traits != 0 && !is_compared(cmd)) {
+                print_error("%s is missing\n", cmd->full_name);
+                missing++;
+            }
+        }
+    }
+    assert_int_equal(missing, 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(bursts_make_no_difference),
         cmocka_unit_test(bursts_make_no_difference_in_a_cluster),
         cmocka_unit_test(every_data_command_is_the_same_in_the_pipeline),
+        cmocka_unit_test(every_command_with_traits_is_compared),
         cmocka_unit_test(runs_on_a_hot_slot_make_no_difference),
         cmocka_unit_test(bursts_make_no_difference_to_the_replication_log)};
     return cmocka_run_group_tests_name("pipeline_random", tests, NULL, NULL);
