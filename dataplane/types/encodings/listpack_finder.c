@@ -79,6 +79,17 @@ static inline struct pattern pattern_of(const struct listpack_needle *needle)
     return (struct pattern){needle, needle->text.data[needle->text.len - 1]};
 }
 
+/* memcmp() reads a whole vector, and so waits for recent stores near a short name. */
+static hot_inline bool text_equal(const uint8_t *text, struct slice name)
+{
+    if (name.len >= sizeof(uint64_t))
+        return bytes_equal(text, name.data, name.len);
+    for (size_t i = 0; i < name.len; i++)
+        if (text[i] != name.data[i])
+            return false;
+    return true;
+}
+
 static hot_inline bool matches(const uint8_t *p, struct pattern pattern)
 {
     size_t len = (size_t)p[0] - STR6;
@@ -86,7 +97,7 @@ static hot_inline bool matches(const uint8_t *p, struct pattern pattern)
         return may_equal(p, pattern.needle) && listpack_equal(p, pattern.needle);
     if (likely_true(p[len] != pattern.last))
         return false;
-    return len == pattern.needle->text.len && bytes_equal(p + 1, pattern.needle->text.data, len);
+    return len == pattern.needle->text.len && text_equal(p + 1, pattern.needle->text);
 }
 
 /* Returns the name from p on, and before end, that matches, or NULL. Each step waits for the load
