@@ -266,7 +266,8 @@ static inline bool may_have_long_value(const struct entry *e)
 
 hot_inline void ks_prefetch_again(const struct ks *ks, const struct ks_lookup *lookup)
 {
-    if (lookup->use == LOOKUP_WRITE) {
+    bool locks = lookup->use == LOOKUP_WRITE || (lookup->use == LOOKUP_SHARED && ks->p->alone);
+    if (locks) {
         if (likely_false(!lookup->seen) && ks->p->hot_places)
             return; /* perhaps of a hot slot; see prefetch_except_hot() */
         cpu_prefetch_to_write(&ks->shared->writes[lookup->key.slot]);
