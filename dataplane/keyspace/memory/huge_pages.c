@@ -15,6 +15,9 @@
 #define COLLAPSES_PER_CALL 2 /* each copies 2 MB, and an lcore that accesses the block waits */
 #define PAGE_BYTES_MIN 4096
 #define TAIL_FRACTION 64
+#define HOLE_BYTES_MAX (28u << 10) /* too small for the largest slab */
+#define SPARED_PAGES_MAX (HUGE_PAGE / 32 / PAGE_BYTES_MIN)
+#define COUNTED_BLOCKS 65536
 
 static struct {
     bool on;              /* set before the lcores start */
@@ -23,6 +26,11 @@ static struct {
     _Atomic(size_t) requested_blocks;
     _Atomic(char *) blocks[DEFERRED_BLOCKS]; /* NULL: not in use, or collapsed */
 } deferred;
+
+static _Atomic(bool) spares_holes;
+/* The pages that each block has been spared, or SPARED_PAGES_MAX once it is split. Blocks that
+ * share a counter are only split earlier. */
+static _Atomic(uint8_t) spared_pages[COUNTED_BLOCKS];
 
 /* MADV_COLLAPSE would override the administrator's "never". */
 static bool kernel_allows_huge_pages(void)
@@ -87,7 +95,9 @@ void huge_pages_watch(uint64_t used_bytes)
     unsigned collapses = 0;
     if (!deferred.on)
         return;
-    if (!deferred.slots_collapsed && used_bytes >= DEFERRED_BLOCKS * HUGE_PAGE) {
+    bool is_large = used_bytes >= DEFERRED_BLOCKS * HUGE_PAGE;
+    atomic_store_explicit(&spares_holes, is_large, memory_order_relaxed);
+    if (!deferred.slots_collapsed && is_large) {
         block_collapse(deferred.slot_tables);
         deferred.slots_collapsed = true;
         collapses++;
@@ -100,4 +110,45 @@ void huge_pages_watch(uint64_t used_bytes)
         atomic_store_explicit(&deferred.blocks[i], NULL, memory_order_relaxed);
         collapses++;
     }
+}
+
+/* ---- pages that are given back ---- */
+
+static _Atomic(uint8_t) *spared_pages_of(const char *address)
+{
+    return &spared_pages[(uintptr_t)address / HUGE_PAGE % COUNTED_BLOCKS];
+}
+
+bool huge_pages_spare(const char *start, size_t bytes)
+{
+    if (bytes > HOLE_BYTES_MAX || !atomic_load_explicit(&spares_holes, memory_order_relaxed))
+        return false;
+    _Atomic(uint8_t) *spared = spared_pages_of(start);
+    size_t pages = atomic_load_explicit(spared, memory_order_relaxed) + bytes / PAGE_BYTES_MIN;
+    if (pages > SPARED_PAGES_MAX)
+        return false;
+    atomic_store_explicit(spared, (uint8_t)pages, memory_order_relaxed);
+    return true;
+}
+
+/* Otherwise khugepaged would fill the block up again. */
+static void block_split(char *block)
+{
+    (void)madvise(block, HUGE_PAGE, MADV_NOHUGEPAGE);
+    atomic_store_explicit(spared_pages_of(block), SPARED_PAGES_MAX, memory_order_relaxed);
+}
+
+void huge_pages_note_purge(char *start, size_t bytes)
+{
+    char *first = start - (uintptr_t)start % HUGE_PAGE;
+    char *end = start + bytes, *last = end - (uintptr_t)end % HUGE_PAGE;
+    char *whole = first == start ? first : first + HUGE_PAGE;
+    if (whole != first)
+        block_split(first);
+    if (last > whole)
+        (void)madvise(whole, (size_t)(last - whole), MADV_HUGEPAGE);
+    for (char *block = whole; block < last; block += HUGE_PAGE)
+        atomic_store_explicit(spared_pages_of(block), 0, memory_order_relaxed);
+    if (last != end && last >= whole)
+        block_split(last);
 }

@@ -67,6 +67,31 @@ static void test_a_small_data_set_gets_only_full_huge_pages(void **state)
     assert_true(wants_huge_pages(f->k->reads));
 }
 
+static void test_small_holes_are_spared_within_a_bound(void **state)
+{
+    enum { HOLE = 8 << 10, LARGE_DATA_SET = 64 << 20 };
+    struct ks_fixture *f = *state;
+    ks_huge_pages_defer(f->k);
+    char *block = blocks_request(40), *next = block + HUGE_PAGE;
+    huge_pages_watch(LARGE_DATA_SET - 1);
+    assert_false(huge_pages_spare(block, HOLE));
+    huge_pages_watch(LARGE_DATA_SET);
+    assert_false(huge_pages_spare(block, 32 << 10));
+    size_t spared = 0;
+    while (spared < HUGE_PAGE && huge_pages_spare(block + 2 * spared, HOLE))
+        spared += HOLE;
+    assert_int_equal(spared, HUGE_PAGE / 32);
+
+    /* A split block has nothing to lose, until it is given back as a whole. */
+    huge_pages_note_purge(next + HOLE, HOLE);
+    assert_false(wants_huge_pages(next));
+    assert_false(huge_pages_spare(next, HOLE));
+    huge_pages_note_purge(block, 2 * HUGE_PAGE);
+    assert_true(wants_huge_pages(next));
+    assert_true(huge_pages_spare(block, HOLE));
+    assert_true(huge_pages_spare(next, HOLE));
+}
+
 static bool kernel_has_huge_pages(void)
 {
     char setting[64] = "";
@@ -81,6 +106,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_a_small_data_set_gets_only_full_huge_pages, ks_setup,
+                                        ks_teardown),
+        cmocka_unit_test_setup_teardown(test_small_holes_are_spared_within_a_bound, ks_setup,
                                         ks_teardown),
     };
     return kernel_has_huge_pages() ? cmocka_run_group_tests(tests, NULL, NULL) : SKIPPED;

@@ -270,15 +270,27 @@ static void range_add(const void *start, size_t size, unsigned arena)
     atomic_store_explicit(&ranges[i].size, size, memory_order_release);
 }
 
-void *ks_mem_alloc_near(const void *block, size_t size)
+static const struct range *range_of(const void *block)
 {
     size_t i = atomic_load_explicit(&range_count, memory_order_relaxed);
     for (i = i < RANGES_MAX ? i : RANGES_MAX; i-- > 0;) { /* the latest are the largest */
         size_t bytes = atomic_load_explicit(&ranges[i].size, memory_order_acquire);
         if (bytes > 0 && (uintptr_t)block - ranges[i].start < bytes)
-            return mallocx(size, MALLOCX_TCACHE_NONE | MALLOCX_ARENA(ranges[i].arena));
+            return &ranges[i];
     }
-    return mallocx(size, MALLOCX_TCACHE_NONE);
+    return NULL;
+}
+
+void *ks_mem_alloc_near(const void *block, size_t size)
+{
+    const struct range *range = range_of(block);
+    return mallocx(size, MALLOCX_TCACHE_NONE | (range ? MALLOCX_ARENA(range->arena) : 0));
+}
+
+size_t ks_mem_mapped_after(const void *address)
+{
+    const struct range *range = range_of(address);
+    return range ? range->start + range->size - (uintptr_t)address : 0;
 }
 
 /* Returns the lcore's index, or RESERVE_INDEX. */
@@ -326,29 +338,17 @@ static bool extent_split(extent_hooks_t *hooks, void *extent, size_t size, size_
     return arenas.plain->split(hooks, extent, size, size_a, size_b, committed, arena);
 }
 
-/* The kernel fills blocks up to whole huge pages in its own time. One of which a part was given
- * back is left out, or that part would come back; one that goes as a whole may become a huge page
- * again.
- */
-static void blocks_given_back(char *from, size_t size)
-{
-    char *first = from - (uintptr_t)from % HUGE_PAGE;
-    char *end = from + size, *last = end - (uintptr_t)end % HUGE_PAGE;
-    char *whole = first == from ? first : first + HUGE_PAGE;
-    if (whole != first)
-        (void)madvise(first, HUGE_PAGE, MADV_NOHUGEPAGE);
-    if (last > whole)
-        (void)madvise(whole, (size_t)(last - whole), MADV_HUGEPAGE);
-    if (last != end && last >= whole)
-        (void)madvise(last, HUGE_PAGE, MADV_NOHUGEPAGE);
-}
-
 static bool extent_purge(extent_hooks_t *hooks, void *extent, size_t size, size_t offset,
                          size_t length, unsigned arena)
 {
+    char *start = (char *)extent + offset;
+    if (huge_pages_spare(start, length)) {
+        memset(start, 0, length); /* jemalloc relies on purged pages being zero */
+        return false;
+    }
     bool kept = arenas.plain->purge_forced(hooks, extent, size, offset, length, arena);
     if (!kept)
-        blocks_given_back((char *)extent + offset, length);
+        huge_pages_note_purge(start, length);
     prefault_note_purge(hooks_index(hooks));
     return kept;
 }

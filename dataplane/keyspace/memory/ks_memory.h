@@ -97,6 +97,9 @@ bool ks_mem_tidy(void);
 /* Allocates from the lcore arena that block belongs to, or else from the thread's own, without the
  * thread's caches. The result is aligned to a cache line if size is a multiple of one. */
 void *ks_mem_alloc_near(const void *block, size_t size);
+/* Returns the bytes from an address to the end of its mapping in an lcore's arena, or 0 if it is in
+ * none. It does not exist in sanitizer builds. */
+size_t ks_mem_mapped_after(const void *address);
 /* Between these two calls, ks_mem_free() returns blocks directly to their slabs instead of caching
  * them. The result of the first is the argument of the second. */
 struct ks_mem_shelf *ks_mem_uncached_begin(void);
