@@ -79,6 +79,8 @@ void prefault_allow(bool allowed)
 #endif
 
 #define NEVER SIZE_MAX
+#define PIECE_BYTES ((size_t)128 << 10)
+#define PIECES_MAX ((STOCK_MAX + BLOCK_MAX) / PIECE_BYTES)
 #define BYTES_PER_METADATA_BYTE 32 /* at least: a slab of 4 KB has a descriptor of 128 bytes */
 #define POPULATE_BYTES ((size_t)256 << 10) /* in one call, which holds the kernel's mmap_lock */
 
@@ -140,6 +142,45 @@ static bool page_is_resident(char *address, size_t page_bytes)
     return mincore(address - (uintptr_t)address % page_bytes, 1, &state) == 0 && (state & 1);
 }
 
+static void pages_touch(const struct arena *a, char *start, size_t bytes)
+{
+    volatile char *pages = start;
+    for (size_t at = 0; at < bytes; at += a->page_bytes)
+        pages[at] = 0;
+    pages[bytes - 1] = 0; /* the start need not be aligned */
+}
+
+/* Adds the rest of a mapping, which is too short for a block, to the stock. Otherwise it would stay
+ * unused, but resident as far as the last block's huge page reaches. jemalloc hands out small
+ * pieces of the stock first, so the lcore is without them for some microseconds. */
+static void rest_prefault(struct arena *a, const char *rest, size_t bytes)
+{
+    char *pieces[PIECES_MAX];
+    size_t count = 0, kept = 0, left = bytes;
+    while (left > 2 * PIECE_BYTES && count < PIECES_MAX) {
+        char *piece = pieces[count] = mallocx(PIECE_BYTES, a->flags);
+        if (!piece)
+            break;
+        count++;
+        if ((uintptr_t)piece - (uintptr_t)rest < bytes)
+            left = (size_t)(rest + bytes - piece) - PIECE_BYTES;
+    }
+    for (size_t i = 0; i < count; i++) {
+        bool is_stock = (uintptr_t)pieces[i] - (uintptr_t)rest >= bytes &&
+                        page_is_resident(pieces[i] + PIECE_BYTES - 1, a->page_bytes);
+        if (is_stock)
+            dallocx(pieces[i], a->flags);
+        else
+            pieces[kept++] = pieces[i];
+    }
+    for (size_t i = 0; i < kept; i++) {
+        pages_touch(a, pieces[i], PIECE_BYTES);
+        dallocx(pieces[i], a->flags);
+    }
+    prefault_plan_add(&a->plan, kept * PIECE_BYTES, false);
+    metadata_populate(a, kept * PIECE_BYTES);
+}
+
 static void block_prefault(struct arena *a, size_t bytes)
 {
     /* Near a limit of the kernel, the lcore may need the very memory that the block would take. */
@@ -151,15 +192,16 @@ static void block_prefault(struct arena *a, size_t bytes)
     /* Either end may lie in a huge page that a neighbour has made resident. */
     bool was_resident = page_is_resident(block + bytes / 2, a->page_bytes) &&
                         page_is_resident(block + bytes - 1, a->page_bytes);
-    volatile char *pages = block;
-    for (size_t at = 0; !was_resident && at < bytes; at += a->page_bytes)
-        pages[at] = 0;
-    pages[bytes - 1] = 0; /* the block need not be aligned */
+    if (!was_resident)
+        pages_touch(a, block, bytes);
     /* One page of jemalloc's radix tree describes 2 MB, and is written when a block ends there. */
     for (size_t left = bytes - HUGE_PAGE; !was_resident && left > 0; left -= HUGE_PAGE)
         (void)xallocx(block, left, 0, a->flags);
     dallocx(block, a->flags);
     prefault_plan_add(&a->plan, bytes, was_resident);
+    size_t rest = ks_mem_mapped_after(block + bytes);
+    if (!was_resident && rest <= bytes)
+        rest_prefault(a, block + bytes, rest);
 }
 
 static void arena_step(struct arena *a)
