@@ -80,7 +80,7 @@ void prefault_allow(bool allowed)
 
 #define NEVER SIZE_MAX
 #define PIECE_BYTES ((size_t)128 << 10)
-#define PIECES_MAX ((STOCK_MAX + BLOCK_MAX) / PIECE_BYTES)
+#define PIECES_MAX (BLOCK_MAX / PIECE_BYTES)
 #define BYTES_PER_METADATA_BYTE 32 /* at least: a slab of 4 KB has a descriptor of 128 bytes */
 #define POPULATE_BYTES ((size_t)256 << 10) /* in one call, which holds the kernel's mmap_lock */
 
@@ -95,6 +95,8 @@ static struct arena {
     int flags;                           /* of mallocx() */
     struct prefault_plan plan;           /* helper, like the rest */
     uintptr_t metadata_at, metadata_end; /* not populated yet */
+    uintptr_t rest;                      /* of a mapping after its last block */
+    size_t rest_bytes;                   /* at most BLOCK_MAX; 0: there is none */
 } arenas[PREFAULT_NO_LCORE + 1];
 
 static sem_t wakeup;
@@ -153,39 +155,31 @@ static void pages_touch(const struct arena *a, char *start, size_t bytes)
 /* Adds the rest of a mapping, which is too short for a block, to the stock. Otherwise it would stay
  * unused, but resident as far as the last block's huge page reaches. jemalloc hands out small
  * pieces of the stock first, so the lcore is without them for some microseconds. */
-static void rest_prefault(struct arena *a, const char *rest, size_t bytes)
+static void rest_prefault(struct arena *a)
 {
-    char *pieces[PIECES_MAX];
-    size_t count = 0, kept = 0, left = bytes;
-    while (left > 2 * PIECE_BYTES && count < PIECES_MAX) {
-        char *piece = pieces[count] = mallocx(PIECE_BYTES, a->flags);
-        if (!piece)
-            break;
-        count++;
-        if ((uintptr_t)piece - (uintptr_t)rest < bytes)
-            left = (size_t)(rest + bytes - piece) - PIECE_BYTES;
-    }
-    for (size_t i = 0; i < count; i++) {
-        bool is_stock = (uintptr_t)pieces[i] - (uintptr_t)rest >= bytes &&
-                        page_is_resident(pieces[i] + PIECE_BYTES - 1, a->page_bytes);
-        if (is_stock)
-            dallocx(pieces[i], a->flags);
+    char *stock[PIECES_MAX], *fresh[PIECES_MAX], *piece;
+    size_t stock_count = 0, fresh_count = 0;
+    size_t wanted = a->rest_bytes / (PIECE_BYTES + a->page_bytes); /* with jemalloc's padding */
+    while (fresh_count < wanted && stock_count < PIECES_MAX &&
+           (piece = mallocx(PIECE_BYTES, a->flags)) != NULL) {
+        bool is_in_rest = (uintptr_t)piece - a->rest < a->rest_bytes;
+        if (!is_in_rest && page_is_resident(piece + PIECE_BYTES - 1, a->page_bytes))
+            stock[stock_count++] = piece;
         else
-            pieces[kept++] = pieces[i];
+            fresh[fresh_count++] = piece;
     }
-    for (size_t i = 0; i < kept; i++) {
-        pages_touch(a, pieces[i], PIECE_BYTES);
-        dallocx(pieces[i], a->flags);
+    for (size_t i = 0; i < stock_count; i++)
+        dallocx(stock[i], a->flags);
+    for (size_t i = 0; i < fresh_count; i++) {
+        pages_touch(a, fresh[i], PIECE_BYTES);
+        dallocx(fresh[i], a->flags);
     }
-    prefault_plan_add(&a->plan, kept * PIECE_BYTES, false);
-    metadata_populate(a, kept * PIECE_BYTES);
+    prefault_plan_add(&a->plan, fresh_count * PIECE_BYTES, false);
+    a->rest_bytes = 0;
 }
 
 static void block_prefault(struct arena *a, size_t bytes)
 {
-    /* Near a limit of the kernel, the lcore may need the very memory that the block would take. */
-    if (!reserve_can_map(RESERVE_DATA_HEADROOM + STOCK_MAX))
-        return;
     char *block = mallocx(bytes, a->flags);
     if (!block)
         return;
@@ -199,9 +193,21 @@ static void block_prefault(struct arena *a, size_t bytes)
         (void)xallocx(block, left, 0, a->flags);
     dallocx(block, a->flags);
     prefault_plan_add(&a->plan, bytes, was_resident);
-    size_t rest = ks_mem_mapped_after(block + bytes);
-    if (!was_resident && rest <= bytes)
-        rest_prefault(a, block + bytes, rest);
+    size_t rest = ks_mem_mapped_after(block + bytes - 1);
+    a->rest = (uintptr_t)block + bytes;
+    a->rest_bytes = !was_resident && rest <= bytes ? rest : 0;
+}
+
+/* The rest of a mapping takes the place of a block, so that the stock stays within its bound. */
+static void stock_extend(struct arena *a, size_t block)
+{
+    /* Near a limit of the kernel, the lcore may need the very memory that the block would take. */
+    if (!reserve_can_map(RESERVE_DATA_HEADROOM + STOCK_MAX))
+        return;
+    if (a->rest_bytes > 2 * PIECE_BYTES)
+        rest_prefault(a);
+    else
+        block_prefault(a, block);
 }
 
 static void arena_step(struct arena *a)
@@ -209,7 +215,7 @@ static void arena_step(struct arena *a)
     bool purged = atomic_exchange_explicit(&a->purged, false, memory_order_relaxed);
     size_t block = prefault_plan_step(&a->plan, arena_active(a), purged, clock_now_us());
     if (block > 0 && arena_may_prefault(a))
-        block_prefault(a, block);
+        stock_extend(a, block);
     if (a->plan.stock > 0)
         metadata_populate(a, block);
     atomic_store_explicit(&a->due, prefault_plan_due(&a->plan), memory_order_relaxed);
