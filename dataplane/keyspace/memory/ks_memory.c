@@ -248,6 +248,7 @@ static struct {
 } arenas = {.lock = PTHREAD_MUTEX_INITIALIZER};
 
 static _Thread_local bool in_bulk;
+static _Atomic(bool) purges_soon; /* ks_mem_purge_soon() */
 
 /* The address ranges of the lcores' arenas, which jemalloc never unmaps. Its own lookup takes a
  * lock that the control thread holds while it samples statistics. Append only: a range is published
@@ -342,7 +343,7 @@ static bool extent_purge(extent_hooks_t *hooks, void *extent, size_t size, size_
                          size_t length, unsigned arena)
 {
     char *start = (char *)extent + offset;
-    if (huge_pages_spare(start, length)) {
+    if (!purges_soon && huge_pages_spare(start, length)) {
         memset(start, 0, length); /* jemalloc relies on purged pages being zero */
         return false;
     }
@@ -452,7 +453,7 @@ static void arena_pages_keep_none(unsigned index)
 
 void ks_mem_purge_soon(bool soon)
 {
-    static bool was_soon;
+    bool was_soon = atomic_exchange(&purges_soon, soon);
     if (!soon && !was_soon)
         return;
     pthread_mutex_lock(&arenas.lock);
@@ -469,7 +470,6 @@ void ks_mem_purge_soon(bool soon)
         (void)mallctl(name, NULL, NULL, NULL, 0);
     }
     pthread_mutex_unlock(&arenas.lock);
-    was_soon = soon;
 }
 
 bool ks_mem_has_room(unsigned index, size_t bytes)
