@@ -9,6 +9,7 @@
  * each epoch, so several failed shards use distinct epochs (cluster_concurrent.c). If they need the
  * votes of Redis or Valkey nodes, they take turns instead, in the order of their primaries' ids. */
 #include <string.h>
+#include "absent_replicas.h"
 #include "cluster_election.h"
 #include "cluster_eligibility.h"
 #include "numbers.h"
@@ -66,14 +67,28 @@ static bool may_vote(const struct cluster *c, const struct cluster_node *n, cons
            (voter_verdict(c, n, primary) != VERDICT_REACHES || node_has_resigned(c, primary));
 }
 
-/* Changes whenever a voter's record does. */
-static uint64_t voters_versions(const struct cluster *c)
+/* Returns true for another replica of this node's primary that could be elected. */
+static bool is_electable_sibling(const struct cluster *c, const struct cluster_node *n)
 {
-    uint64_t sum = 0;
-    for (uint32_t i = 0; i < c->node_count; i++)
-        if (c->nodes[i] != c->self && node_votes(c, c->nodes[i]))
-            sum += c->nodes[i]->records.view.version;
-    return sum;
+    return n->primary == c->self->primary && n != c->self && n->died_us == 0 &&
+           !node_has(n, BUS_NODE_FAIL | BUS_NODE_NOFAILOVER) &&
+           (!cluster_sync_on(c) || sync_is_member(c, n));
+}
+
+/* Returns a value that changes whenever a voter may give another answer: with a voter's record,
+ * this replica's first data, the removal of its mark, and the siblings that could be elected
+ * instead. */
+static uint64_t circumstances(const struct cluster *c)
+{
+    enum { OWN_DATA_SHIFT = 62, SIBLINGS_SHIFT = 48 };
+    uint64_t sum = (uint64_t)(c->replication.offset > 0) << OWN_DATA_SHIFT;
+    for (uint32_t i = 0; i < c->node_count; i++) {
+        const struct cluster_node *n = c->nodes[i];
+        if (n != c->self && node_votes(c, n))
+            sum += n->records.view.version;
+        sum += (uint64_t)is_electable_sibling(c, n) << SIBLINGS_SHIFT;
+    }
+    return sum + c->handovers.absences.lifted_round;
 }
 
 /* Returns why an election would fail, and only raise the epoch, or NULL. */
@@ -86,7 +101,7 @@ static const char *voters_obstacle(const struct cluster *c)
         return "this replica does not reach a majority of voters that have lost the primary";
     if (!sync_term_is_obtainable(c))
         return "this replica does not reach a majority of its shard's witnesses";
-    if (c->now_us < e->stuck_until_us && voters_versions(c) == e->voters_versions)
+    if (c->now_us < e->stuck_until_us && circumstances(c) == e->circumstances)
         return "a voter has refused its vote, and has logged why";
     return NULL;
 }
@@ -133,14 +148,6 @@ static bool siblings_have_told(const struct cluster *c)
 struct rank {
     unsigned ahead, ties, shards;
 };
-
-/* Returns true for another replica of this node's primary that could be elected. */
-static bool is_electable_sibling(const struct cluster *c, const struct cluster_node *n)
-{
-    return n->primary == c->self->primary && n != c->self && n->died_us == 0 &&
-           !node_has(n, BUS_NODE_FAIL | BUS_NODE_NOFAILOVER) &&
-           (!cluster_sync_on(c) || sync_is_member(c, n));
-}
 
 static struct rank rank_of(struct cluster *c)
 {
@@ -271,7 +278,7 @@ static void election_begin(struct cluster *c, bool forced)
     e->state = ELECTION_ASKING;
     e->forced = forced;
     e->rival = false;
-    e->voters_versions = voters_versions(c);
+    e->circumstances = circumstances(c);
     e->stuck_until_us = 0;
     cluster_record_changed(c, false);
     uint64_t margin;
@@ -637,8 +644,10 @@ void election_barred_take(struct cluster *c, struct cluster_node *sender,
                           const struct bus_message *m)
 {
     uint64_t epoch;
-    if (parse_u64(m->module.payload, &epoch) && epoch == c->election.epoch)
-        sender->election.refused_us = c->now_us;
+    if (!parse_u64(m->module.payload, &epoch) || epoch != c->election.epoch)
+        return;
+    sender->election.refused_us = c->now_us;
+    absent_lift_relay(c, sender);
 }
 
 /* Two replicas of one primary would split the votes, and each voter would then refuse the other

@@ -109,7 +109,7 @@ void absent_need(struct cluster *c)
 void absent_role_changed(struct cluster *c)
 {
     struct absences *set = &c->handovers.absences;
-    set->needed_until_us = set->import_offset = 0;
+    set->needed_until_us = set->import_offset = set->lifted_round = 0;
     for (uint32_t i = 0; i < c->node_count && set->any; i++) {
         struct absent_peer *a = &c->nodes[i]->handover.absent;
         a->listed = false;
@@ -189,7 +189,7 @@ static void mark_lift(struct cluster *c, struct cluster_node *n)
                     "Replica %s has caught up with the slot migration, and can be elected again",
                     n->id);
     for (uint32_t i = 0; i < c->node_count; i++)
-        if (c->nodes[i] != c->self && c->nodes[i] != n)
+        if (c->nodes[i] != c->self)
             send_one(c, c->nodes[i], ABSENT_UNMARK, n);
     unmark(c, n);
 }
@@ -249,6 +249,16 @@ void absent_advance(struct cluster *c)
 
 /* ---- messages ---- */
 
+void absent_lift_relay(struct cluster *c, const struct cluster_node *voter)
+{
+    char text[21 + BUS_NAME_SIZE + 1];
+    uint64_t round = c->handovers.absences.lifted_round;
+    if (round == 0)
+        return;
+    snprintf(text, sizeof(text), "%" PRIu64 " %s", round, c->self->id);
+    cluster_message_send(c, voter, ABSENT_LIFTED, slice_str(text));
+}
+
 /* A vote that this node has given for the sender's place may still elect a replica. */
 static bool may_be_replaced(const struct cluster *c, const struct cluster_node *sender)
 {
@@ -277,8 +287,9 @@ void absent_message_take(struct cluster *c, struct cluster_node *sender,
     struct slice rest = m->module.payload;
     uint8_t type = m->module.type;
     uint64_t round;
+    bool is_primarys = type == ABSENT_MARK || type == ABSENT_UNMARK;
     if (!parse_u64(handover_field_take(&rest, ' '), &round) ||
-        (type != ABSENT_MARKED && m->header.replica_of) ||
+        (is_primarys && m->header.replica_of) ||
         (type == ABSENT_MARK && may_be_replaced(c, sender)))
         return;
     if (type == ABSENT_MARKED && !rest.data && round == c->handovers.absences.round)
@@ -292,12 +303,15 @@ void absent_message_take(struct cluster *c, struct cluster_node *sender,
             continue;
         }
         struct absent_peer *a = &n->handover.absent;
+        bool may_lift = (type == ABSENT_UNMARK && sender == judge_of(c, n)) ||
+                        (type == ABSENT_LIFTED && sender == n);
         if (type == ABSENT_MARKED) {
             marked_take(c, sender, n, round);
         } else if (type == ABSENT_MARK && n != c->self && !a->listed && !is_exempt(c, n)) {
             mark(c, n, round);
-        } else if (type == ABSENT_UNMARK && a->marked && a->round == round && !a->listed &&
-                   sender == judge_of(c, n)) {
+        } else if (type == ABSENT_UNMARK && n == c->self && sender == n->primary) {
+            c->handovers.absences.lifted_round = round;
+        } else if (may_lift && a->marked && a->round == round && !a->listed) {
             unmark(c, n);
         }
     }

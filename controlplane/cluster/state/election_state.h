@@ -66,9 +66,8 @@ struct election {
     /* The latest epoch for which this node has vouched, and the save that covers it. */
     uint64_t promised_epoch, promised_ticket;
     /* After an attempt that failed for doubts or bars, the next one waits until this time, or
-     * until the sum of the versions of the voters' records differs from that at the attempt's
-     * start. */
-    uint64_t stuck_until_us, voters_versions;
+     * until the circumstances differ from those at the attempt's start. */
+    uint64_t stuck_until_us, circumstances;
     uint64_t probed_us; /* when this primary asked its replicas for their offsets, to step down */
 
     enum manual_state manual;

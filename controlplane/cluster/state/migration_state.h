@@ -14,6 +14,7 @@ struct absences {
     uint64_t remind_us;
     uint64_t needed_until_us; /* this primary needs a confirmed set although it has no record */
     uint64_t import_offset;   /* of the replication log, after the last imported key */
+    uint64_t lifted_round;    /* of this replica's last mark that its primary has removed; or 0 */
 };
 
 /* Of another node. */

@@ -29,7 +29,7 @@ static struct shard {
     uint64_t epoch;
     uint64_t replaceable_ns, minority_ns; /* since when; 0: it is not */
     uint64_t handover_ns;                 /* when it was requested; 0: there is none */
-    bool owes_handover;
+    bool owes_handover, has_migrated;
     unsigned copies; /* the replicas that have had the leader's data and slots */
 } shards[SHARDS_MAX];
 
@@ -250,6 +250,10 @@ static void since_update(uint64_t *since_ns, bool holds)
 static void copies_follow(unsigned shard)
 {
     unsigned primary = leaders[shard];
+    /* A candidate acknowledges no migration, because that would promise not to replace the primary.
+     */
+    if (shards[shard].has_migrated && !is_secure(primary))
+        return;
     each_in (node, reach_direct(primary)) {
         const struct view *view = &views[node];
         if (view->has_answered && view->is_linked && view->upstream == primary &&
@@ -406,4 +410,5 @@ void promises_note_handover(unsigned shard, unsigned successors)
 void promises_note_migration(unsigned shard)
 {
     shards[shard].copies = 0;
+    shards[shard].has_migrated = true;
 }
