@@ -194,6 +194,8 @@ static void block_prefault(struct arena *a, size_t bytes)
     dallocx(block, a->flags);
     prefault_plan_add(&a->plan, bytes, was_resident);
     size_t rest = ks_mem_mapped_after(block + bytes - 1);
+    if (a->rest == 0 && rest > bytes)
+        rest = bytes; /* the first block may have skipped the rest of the lcore's own mapping */
     a->rest = (uintptr_t)block + bytes;
     a->rest_bytes = !was_resident && rest <= bytes ? rest : 0;
 }
