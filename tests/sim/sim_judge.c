@@ -315,6 +315,12 @@ static uint64_t known_epoch(const struct sim_node *node, const struct sim_node *
     return !node->is_stock && cluster_peer_get(node->c, other->id, &peer) ? peer.config_epoch : 0;
 }
 
+static bool has_given_up(const struct sim_node *node, unsigned slot)
+{
+    const char *owner = sim_node_awake(node) ? sim_node_owner(node, slot) : NULL;
+    return owner && strcmp(owner, node->id) != 0;
+}
+
 /* Invariant 6: a claim with a lower epoch never changes who owns a slot. */
 void sim_check_view(struct sim_node *node, const struct cluster_view *view)
 {
@@ -339,8 +345,11 @@ void sim_check_view(struct sim_node *node, const struct cluster_view *view)
             sim_note(
                 sim, node,
                 (struct sim_note){.kind = NOTE_OWNER, .a = shard, .b = owner->index, .c = epoch});
-        /* An owner that has become a replica shows the epoch of its successor. */
-        if (before != (int)owner->index || sim_node_flags(node, owner) & BUS_NODE_MASTER)
+        /* An owner that has become a replica shows the epoch of its successor. One that has lost
+         * the shard may have a new epoch for other slots. */
+        bool epoch_applies = sim_node_flags(node, owner) & BUS_NODE_MASTER &&
+                             !has_given_up(owner, sim_shard_first(sim, shard));
+        if (before != (int)owner->index || epoch_applies)
             j->owner_epochs[shard] = epoch;
         j->owners[shard] = (int16_t)owner->index;
     }
