@@ -217,6 +217,14 @@ static void apply(struct cluster *c, struct cluster_node *n)
         retry_extend(c, n);
 }
 
+/* The node's last header may have named a primary that was not yet known, and it may send no other.
+ */
+static bool lacks_primary(const struct cluster_node *n)
+{
+    return !node_is_primary(n) && !n->primary && node_record_is_current(n) &&
+           n->records.view.primary_id;
+}
+
 static bool is_ahead_of_headers(const struct cluster_node *n)
 {
     return n->records.bytes && n->records.view.version > n->records.header_version;
@@ -252,6 +260,8 @@ static void record_take(struct cluster *c, const struct node_record *record)
         n->records.has_new_epoch = retries_news || record->config_epoch > n->config_epoch;
         retry_extend(c, n);
         apply(c, n);
+    } else if (lacks_primary(n)) {
+        retry_extend(c, n);
     }
     cluster_failure_on_record(c, n);
 }
@@ -280,11 +290,14 @@ static void retry(struct cluster *c)
     c->records.retry_us = 0;
     for (uint32_t i = 0; i < c->node_count; i++) {
         struct cluster_node *n = c->nodes[i];
-        if (c->now_us >= n->records.retry_until_us || !is_ahead_of_headers(n) ||
-            node_has(n, BUS_NODE_FAIL))
+        bool has_news = is_ahead_of_headers(n) && !node_has(n, BUS_NODE_FAIL);
+        if (c->now_us >= n->records.retry_until_us || !(has_news || lacks_primary(n)))
             continue;
         c->records.retry_us = c->now_us + RETRY_US;
-        apply(c, n);
+        if (has_news)
+            apply(c, n);
+        else
+            cluster_node_set_replica(c, n, cluster_member_find(c, n->records.view.primary_id));
     }
 }
 
