@@ -10,7 +10,6 @@
 #include "pipeline.h"
 #include "cluster_view.h"
 #include "dispatch.h"
-#include "exec_worker.h"
 #include "hot_write.h"
 #include "metrics.h"
 #include "random_command.h"
@@ -95,13 +94,6 @@ static const char *const others[] = {"MULTI",
                                      "READWRITE",
                                      "READONLY",
                                      "PING",
-                                     "ECHO x",
-                                     "DBSIZE",
-                                     "LASTSAVE",
-                                     "TIME x", /* only its refusal is repeatable */
-                                     "LOLWUT",
-                                     "CLUSTERSCAN 0",
-                                     "EVAL return(redis.call('incr',KEYS[1])) 1 n",
                                      "CLIENT REPLY SKIP",
                                      "READONLY",
                                      "DEL k",
@@ -134,6 +126,9 @@ static const char *const others[] = {"MULTI",
                                      "RENAME longer:key k",
                                      "RENAME k longer:key",
                                      "RENAME n k"};
+/* These run between the data commands. Of TIME, only the refusal is repeatable. */
+static const char *const keyless[] = {"ECHO x", "DBSIZE", "LASTSAVE",
+                                      "TIME x", "LOLWUT", "CLUSTERSCAN 0"};
 static const char *const rules[] = {"~n", "~*", "-get", "+get", "+@all", "resetkeys", "&*"};
 
 static const char *const options[][2] = {{"notify-keyspace-events", "KEA"},
@@ -203,7 +198,11 @@ static void requests_from_table(struct random_source *source, unsigned *turn,
     const struct command *cmd = NULL;
     for (unsigned i = 0; i < TOGETHER; i++) {
         struct request r = {0};
-        requests[i].session = requests[i - i % PER_CLIENT].session;
+        struct session *session = requests[i - i % PER_CLIENT].session;
+        if (rng_below(&source->rng, 4) == 0)
+            words_split(&requests[i], words[i],
+                        keyless[rng_below(&source->rng, count_of(keyless))]);
+        requests[i].session = session;
         if (i % PER_CLIENT == 0 || rng_below(&source->rng, 4) == 0)
             cmd = command_next(turn);
         if (i % PER_CLIENT == 0)
@@ -227,15 +226,26 @@ static uint32_t requests_run(struct command_hint *first, uint32_t count, bool to
     if (!together)
         command_execute(first->session, first->argv, first->argc, NULL);
     uint32_t done = together ? pipeline_run(first, count) : 1;
-    /* With its prefetched keys, MGET may take effect before another client's waiting FLUSHDB. Both
-     * orders are correct, so the test selects the one of a run without the prefetch. */
-    if (first->session->flags & SESSION_PARKED)
-        first->session->worker->exec->lookups_changes = UINT64_MAX;
     return done > 0 ? done : 1; /* a postponed request is dropped */
 }
 
-static void burst_run(struct worker *w, struct command_hint *requests, bool together)
+/* Whether a long command ends inline or parks its client depends on the real time. The burst is
+ * therefore interrupted until it has ended. */
+static void long_command_finish(struct test_node *node, struct command_hint *rest, uint32_t count,
+                                bool together)
 {
+    if (together)
+        command_burst_end(test_worker(node, 0));
+    test_node_run(node);
+    if (count > 0)
+        command_prefetch(rest, count);
+    if (together)
+        command_burst_begin(test_worker(node, 0));
+}
+
+static void burst_run(struct test_node *node, struct command_hint *requests, bool together)
+{
+    struct worker *w = test_worker(node, 0);
     const uint32_t over = SESSION_CLOSING | SESSION_CLOSE_AFTER_REPLY;
     const uint32_t waits = SESSION_PARKED;
     for (unsigned i = 1; together && i < TOGETHER; i++)
@@ -249,12 +259,14 @@ static void burst_run(struct worker *w, struct command_hint *requests, bool toge
     for (uint32_t i = 0; i < TOGETHER;) {
         uint32_t joined = is_hot ? hot_writes_run(&requests[i], TOGETHER - i, slot, UINT64_MAX) : 0;
         hot_writes_joined += joined;
-        if (joined > 0)
-            i += joined;
-        else if (requests[i].session->flags & (over | waits))
-            i++;
-        else
-            i += requests_run(&requests[i], TOGETHER - i, together);
+        const struct session *s = requests[i].session;
+        if (joined > 0 || s->flags & (over | waits)) {
+            i += joined > 0 ? joined : 1;
+            continue;
+        }
+        i += requests_run(&requests[i], TOGETHER - i, together);
+        if (from_table && s->flags & waits)
+            long_command_finish(node, &requests[i], TOGETHER - i, together);
     }
     if (together)
         command_burst_end(w);
@@ -366,7 +378,7 @@ static struct text run_all(uint64_t seed, enum node_kind kind, bool together)
         source.now_ms = test_worker(node, 0)->now_ms;
         if (from_table)
             requests_from_table(&source, &turn, requests);
-        burst_run(test_worker(node, 0), requests, together);
+        burst_run(node, requests, together);
         test_node_run(node);
         test_node_advance(node, 1);
         for (unsigned c = 0; c < CLIENTS; c++)
@@ -455,7 +467,8 @@ static bool is_compared(const struct command *cmd)
     for (const struct command *const *data = data_commands(); *data; data++)
         if (*data == cmd)
             return true;
-    return is_in_lines(name, others, count_of(others));
+    return is_in_lines(name, others, count_of(others)) ||
+           is_in_lines(name, keyless, count_of(keyless));
 }
 
 /* A command without traits runs in the same way with and without the fast paths. */
