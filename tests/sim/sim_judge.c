@@ -405,8 +405,21 @@ static bool took_epoch_unheard(const struct sim_node *node)
     return j->elected_epoch != epoch && (!j->has_shown || j->shown.config_epoch != epoch);
 }
 
+/* The tie goes to either primary, also if the replaced one does not serve yet. */
+static void unheard_tie_note(struct sim *sim, const struct sim_node *node, unsigned shard)
+{
+    if (!node->running || !owns_shard(node, shard) || !took_epoch_unheard(node))
+        return;
+    for (const struct sim_node *other = sim->nodes; other < sim->nodes + sim->count; other++)
+        if (other != node && other->running && owns_shard(other, shard) &&
+            sim_node_config_epoch(other) == sim_node_config_epoch(node))
+            sim->check->contested |= 1u << shard;
+}
+
 static void check_servers(struct sim *sim, unsigned shard)
 {
+    for (unsigned i = 0; i < sim->count; i++)
+        unheard_tie_note(sim, &sim->nodes[i], shard);
     unsigned slot = sim_shard_first(sim, shard);
     const struct sim_node *first = NULL;
     for (unsigned i = 0; i < sim->count; i++) {
@@ -414,9 +427,6 @@ static void check_servers(struct sim *sim, unsigned shard)
         /* One that has just been demoted may serve until its lcores have seen it. */
         if (!node->running || !sim_node_is_primary(node) || !sim_shell_serves(node, 0, slot))
             continue;
-        if (first && (took_epoch_unheard(first) || took_epoch_unheard(node)) &&
-            sim_node_config_epoch(first) == sim_node_config_epoch(node))
-            sim->check->contested |= 1u << shard;
         if (first && !(sim->check->contested >> shard & 1) &&
             sim_node_config_epoch(first) == sim_node_config_epoch(node))
             sim_fail(sim, "(12) nodes %u and %u serve slot %u in the same epoch", first->index, i,
