@@ -13,6 +13,7 @@ test('sim/seeds', sim, args: ['--jobs', '2'], suite: 'sim', priority: 20, timeou
 test('sim/takeover_after_gossip', sim, args: ['--seed', '712403772', '--seconds', '60'], suite: 'sim')
 test('sim/unsaved_takeover', sim, args: ['--seed', '27017223', '--seconds', '60'], suite: 'sim')
 test('sim/trimmed_record', sim, args: ['--seed', '27020343', '--seconds', '60'], suite: 'sim')
+test('sim/stalled_candidate', sim, args: ['--seed', '29030801', '--seconds', '60'], suite: 'sim')
 test('sim/hopeless_candidate', sim, args: ['--cuts', 'random', '--seed', '27011250'], suite: 'sim')
 test('sim/abandoned_attempt', sim, args: ['--cuts', 'random', '--seed', '28010949'], suite: 'sim')
 test('sim/rival_vouchers', sim, args: ['--cuts', 'random', '--seed', '27013894'], suite: 'sim')

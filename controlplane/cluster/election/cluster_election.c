@@ -216,11 +216,11 @@ void election_abandon(struct cluster *c)
 }
 
 /* Our own PING to the primary is unanswered: we may tell that it is FAIL. Otherwise it may have
- * recovered, and would be failed again. */
+ * recovered, and would be failed again. After a stall, its answer may still be queued. */
 static bool primary_is_silent(const struct cluster *c)
 {
     const struct cluster_node *n = c->self->primary;
-    return node_has(n, BUS_NODE_FAIL) && node_is_silent(c, n);
+    return node_has(n, BUS_NODE_FAIL) && node_is_silent(c, n) && !c->stalled;
 }
 
 /* On each link FAIL first: a voter that has not heard of it would refuse. */
