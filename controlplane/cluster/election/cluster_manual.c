@@ -288,7 +288,7 @@ bool election_successor_is_known(const struct cluster *c)
 }
 
 /* The request is not repeated, and this node's own link may have just been cut. It therefore also
- * goes on the successor's link. */
+ * uses the link that the successor has opened. */
 void election_step_down(struct cluster *c)
 {
     const struct cluster_node *successor = election_successor(c);

@@ -218,7 +218,7 @@ static void denial_log(struct cluster *c, struct cluster_node *candidate, uint64
                 (unsigned long long)epoch, reason);
 }
 
-/* The candidate may not know of the obstacle, and would stand in one epoch after another. */
+/* The candidate may not know of the obstacle, and would start one election after another. */
 static void bar_tell(struct cluster *c, const struct cluster_node *candidate, uint64_t epoch)
 {
     char text[21];

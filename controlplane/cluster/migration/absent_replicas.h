@@ -16,8 +16,8 @@ bool absent_excused(const struct cluster *c, const struct cluster_node *n);
 void absent_need(struct cluster *c);
 /* This node's role or shard has changed. */
 void absent_role_changed(struct cluster *c);
-/* Tells a voter, which may be cut from the primary, that this replica's mark was removed. A later
- * mark has another round, so this cannot remove it. */
+/* Notifies a voter, which may be cut from the primary, that this replica's mark was removed. A
+ * later mark has another round, so this cannot remove it. */
 void absent_lift_relay(struct cluster *c, const struct cluster_node *voter);
 cluster_message_handler absent_message_take;
 void absent_advance(struct cluster *c);

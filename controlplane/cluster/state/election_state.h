@@ -75,7 +75,7 @@ struct election {
     uint64_t manual_limit_us;  /* manual_end_us is never extended beyond this */
     uint64_t manual_paused_us; /* when the primary last showed PAUSED */
     bool manual_asked;         /* MFSTART was due; it waits until the reserved epoch is saved */
-    uint64_t detour_us;        /* when MFSTART also goes on the primary's link; 0: it does not */
+    uint64_t detour_us;        /* when MFSTART is also sent on the primary's link; 0: never */
 
     enum pause_state pause;
     const struct cluster_node *pause_replica;
