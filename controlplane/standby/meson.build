@@ -13,6 +13,8 @@ if cmocka.found()
     suite: 'unit')
   test('standby/site_proof', executable('site_proof_test', 'site_proof_test.c', dependencies: [standby_dep, cmocka]),
     suite: 'unit')
+  test('standby/guard', executable('standby_guard_test', 'standby_guard_test.c', dependencies: [standby_dep, cmocka]),
+    suite: 'unit')
 endif
 
 test('standby/site_remote_seeds',
