@@ -13,6 +13,10 @@ SKIPPED = 77
 HELPER, LCORE = "prefault", "lcore"
 RATE = 200 * MB
 STOCK_MAX = 16 * MB
+DATA_DECAY_MS = "30000"
+ATTEMPTS = 6
+RESTOCKED_WITHIN = 2 * MB  # of growth after a purge; the test waits for the helper after each megabyte
+PAGE_BYTES = os.sysconf("SC_PAGE_SIZE")
 
 
 def helper_is_running(pid):
@@ -21,7 +25,15 @@ def helper_is_running(pid):
 
 
 def resident_bytes(pid):
-    return int(Path(f"/proc/{pid}/statm").read_text().split()[1]) * os.sysconf("SC_PAGE_SIZE")
+    return int(Path(f"/proc/{pid}/statm").read_text().split()[1]) * PAGE_BYTES
+
+
+def purges(node):
+    """Returns how often jemalloc has given free pages of the data set back to the kernel."""
+    arenas = [line.split() for line in node.call("MEMORY", "MALLOC-STATS").decode().splitlines()]
+    sweeps = [int(words[3]) for words in arenas if words[:2] == ["dirty:", DATA_DECAY_MS]]
+    assert sweeps, "MEMORY MALLOC-STATS shows no arena of an lcore"
+    return sum(sweeps)
 
 
 def main():
@@ -45,7 +57,17 @@ def main():
     loader.grow(70 * MB, RATE)
     within(30, "the helper starts", lambda: thread_faults(pid, HELPER) is not None)
 
-    lcore, helper = faults_while_growing(100 * MB)
+    # jemalloc's timer may purge a stock that has just become larger. The lcore then takes small faults until the helper
+    # has restocked, and these are not comparable with the helper's faults of 2 MB.
+    for _ in range(ATTEMPTS):
+        purges_before = purges(node)
+        loader.grow(RESTOCKED_WITHIN, RATE, await_helper)
+        lcore, helper = faults_while_growing(100 * MB)
+        purged = purges(node) - purges_before
+        if purged == 0:
+            break
+        assert lcore < helper / 2 + purged * RESTOCKED_WITHIN / PAGE_BYTES, f"{lcore} faults after {purged} purges"
+    expect("the purges in the last attempt", purged, 0)
     assert lcore < helper / 2, f"{lcore} faults on the lcore, and {helper} on the helper"
 
     resident, helper = resident_bytes(pid), thread_faults(pid, HELPER)
