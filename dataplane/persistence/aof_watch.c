@@ -265,6 +265,7 @@ static bool directory_adopt(struct aof *a, const char *path, int former_fd,
     }
     close(a->folder_fd);
     a->folder_fd = fd;
+    atomic_fetch_add_explicit(&a->watch.openings, 1, memory_order_relaxed);
     return true;
 }
 

@@ -204,10 +204,32 @@ void incarnation_begin(struct incarnation *inc)
     }
 }
 
+/* An AOF whose directory was renamed returns to the configured path when it opens a directory
+ * again, as after BGREWRITEAOF. The proof must not stay behind. */
+static void aof_return_follow(struct incarnation *inc, const struct data_files *files)
+{
+    char copy[PATH_MAX];
+    struct incarnation_proof *proof = &inc->aof;
+    if (files->aof_openings == inc->aof_openings)
+        return;
+    inc->aof_openings = files->aof_openings;
+    const char *home_dir = dirname(strcpy(copy, proof->home));
+    bool has_stayed_behind =
+        proof->dir_fd >= 0 && path_check(AT_FDCWD, home_dir, proof->dir_fd) == PATH_REPLACED;
+    if (has_stayed_behind && !incarnation_proofs_remove(inc))
+        return;
+    if (has_stayed_behind) {
+        close(proof->dir_fd);
+        proof->dir_fd = -1;
+    }
+    proof_follow(proof);
+}
+
 void incarnation_aof_follow(struct incarnation *inc, const char *node_id, bool wanted,
                             const struct data_files *files)
 {
     char subject[INCARNATION_SUBJECT_SIZE];
+    aof_return_follow(inc, files);
     /* The proof is lost with the AOF, which may have been restored since the last call. */
     bool was_lost = files->aof_losses != inc->aof_losses;
     inc->aof_losses = files->aof_losses;
@@ -232,6 +254,7 @@ void incarnation_aof_follow(struct incarnation *inc, const char *node_id, bool w
 void incarnation_exit_prepare(struct incarnation *inc, const char *node_id, const char *replid,
                               const struct data_files *files)
 {
+    aof_return_follow(inc, files);
     bool is_proven = inc->aof_proven && files->aof_losses == inc->aof_losses;
     if (inc->value == 0 || is_proven || !files->log_settled)
         return;

@@ -27,6 +27,7 @@ struct data_files {
     uint64_t aof_position, aof_loaded_position; /* as in struct aof */
     uint64_t aof_durable, aof_stalled_us;       /* as in aof_commit.h */
     uint64_t aof_losses;                        /* how often its files were deleted or replaced */
+    uint64_t aof_openings;                      /* how often it has opened a directory */
 };
 
 struct incarnation_proof {
@@ -43,7 +44,7 @@ struct incarnation {
     int position_fd; /* -1: not open */
     /* Of a position file that was deleted. The AOF thread may still be using it. -1: none. */
     int former_position_fd;
-    uint64_t aof_losses; /* at the last incarnation_aof_follow() */
+    uint64_t aof_losses, aof_openings; /* as last seen in struct data_files */
     /* Of a value that an earlier run has left; otherwise 0. */
     uint64_t loaded_position;
     bool touched;

@@ -24,7 +24,7 @@ static uint64_t first; /* the value of the first run */
 static const struct incarnation_data always = {.node_id = "node", .aof = true, .aof_always = true};
 static const struct incarnation_data everysec = {.node_id = "node", .aof = true};
 static const struct incarnation_data rdb = {.node_id = "node", .replid = "history", .offset = 90};
-static const struct data_files synced = {true, true, false, 90, 90, 90, 500, 0, 0, 0, 0};
+static const struct data_files synced = {true, true, false, 90, 90, 90, 500, 0, 0, 0, 0, 0};
 static const struct data_files no_aof = {.log_settled = true, .log_end = 90};
 
 static int setup(void **state)
@@ -101,7 +101,7 @@ static void test_incomplete_shutdown_proves_nothing(void **state)
 {
     shut_down("history", &(struct data_files){.log_end = 90});
     assert_false(restart(&rdb));
-    shut_down(NULL, &(struct data_files){true, true, false, 90, 89, 89, 0, 0, 0, 0, 0});
+    shut_down(NULL, &(struct data_files){true, true, false, 90, 89, 89, 0, 0, 0, 0, 0, 0});
     assert_false(restart(&everysec));
 }
 
@@ -120,11 +120,12 @@ static void test_aof_proof_lasts_only_with_always(void **state)
 static void test_aof_proof_waits_for_earlier_writes(void **state)
 {
     for (unsigned i = 0; i < 3; i++)
-        incarnation_aof_follow(&inc, "node", true,
-                               &(struct data_files){true, true, false, 90, 90, 89, 0, 0, 0, 0, 0});
+        incarnation_aof_follow(
+            &inc, "node", true,
+            &(struct data_files){true, true, false, 90, 90, 89, 0, 0, 0, 0, 0, 0});
     assert_false(inc.aof_proven);
     incarnation_aof_follow(&inc, "node", true,
-                           &(struct data_files){true, true, false, 200, 200, 90, 0, 0, 0, 0, 0});
+                           &(struct data_files){true, true, false, 200, 200, 90, 0, 0, 0, 0, 0, 0});
     assert_true(restart(&always));
 }
 
@@ -175,6 +176,28 @@ static void test_proof_follows_a_renamed_directory(void **state)
     assert_true(restart(&always));
     assert_true(incarnation_proofs_remove(&inc));
     assert_int_equal(unlink("new/aof.manifest") | rmdir("new") | rmdir("old"), 0);
+}
+
+static void test_proof_returns_with_the_aof(void **state)
+{
+    struct data_files reopened = synced;
+    reopened.aof_openings = 1;
+    config.appenddirname = "home";
+    for (int shuts_down = 0; shuts_down <= 1; shuts_down++) {
+        assert_int_equal(mkdir("home", 0700), 0);
+        assert_false(restart(&always));
+        prove_aof();
+        assert_int_equal(rename("home", "renamed") | mkdir("home", 0700), 0);
+        test_file_write("home/aof.manifest", "", 0);
+        for (unsigned i = 0; i < 2 && !shuts_down; i++)
+            incarnation_aof_follow(&inc, "node", true, &reopened);
+        if (shuts_down)
+            shut_down("history", &reopened);
+        assert_int_equal(rmdir("renamed"), 0);
+        assert_true(restart(&always));
+        assert_true(incarnation_proofs_remove(&inc));
+        assert_int_equal(unlink("home/aof.manifest") | rmdir("home"), 0);
+    }
 }
 
 static void test_aof_proof_ends(void **state)
@@ -260,6 +283,7 @@ int main(void)
         TEST(test_foreign_proof_stays),
         TEST(test_renumbered_proof_is_removed),
         TEST(test_proof_follows_a_renamed_directory),
+        TEST(test_proof_returns_with_the_aof),
         TEST(test_aof_proof_ends),
         TEST(test_replaced_aof),
         TEST(test_older_aof_is_rejected),

@@ -13,6 +13,7 @@ from tests.lib.cluster_cli import run
 from tests.lib.resp import Closed, Error
 from tests.lib.scrape import get
 from tests.lib.stock import info_fields
+from tests.nodesim.lab.nodes import nodes as simulated
 
 LAB = pathlib.Path(os.environ["LAB_DIR"])
 NODES = [Ours(number) for number in range(1, 5)]
@@ -296,6 +297,31 @@ def older_aof():
     expect("the value of the intact replica", answer(replica, "GET", KEY), value)
 
 
+def renamed_aof():
+    """The proof follows the AOF into a renamed directory, and back to the configured one."""
+    def rewrite(node):
+        assert "started" in str(node.call("BGREWRITEAOF"))
+
+    def switch_off_and_on(node):
+        ok(node, "CONFIG", "SET", "appendonly", "no")
+        time.sleep(1)  # otherwise the files stay open
+        ok(node, "CONFIG", "SET", "appendonly", "yes")
+
+    roles = await_durable_shard()
+    for node, bring_back in zip(roles, (rewrite, switch_off_and_on)):
+        home, renamed = data_dir(node) / "appendonlydir", data_dir(node) / "renamed"
+        simulated[node.number].rename_directory("/appendonlydir", "/renamed")
+        within(PATIENCE_S, "the node notices the new name", home.with_suffix(".renamed-to").exists)
+        bring_back(node)
+        within(PATIENCE_S, "the proof is beside the AOF", lambda: any(home.glob("*.incarnation")))
+        expect("the proofs in the renamed directory", list(renamed.glob("*.incarnation")), [])
+    value = write(roles[0])
+    crash_both()
+    for node in SHARD:
+        node.start()
+    expect("the value from the AOF", answer(await_shard()[0], "GET", KEY), value)
+
+
 def changed_owner():
     primary, _ = await_durable_shard()
     value = write(primary)
@@ -344,7 +370,7 @@ def switch_off():
 def main():
     for step in (switch_on, orderly_shutdown, crash_with_older_file, crash_without_data, shutdown_with_failover,
                  failed_shutdown, restart_with_eviction, half_applied_transaction, crash_with_aof, older_aof,
-                 changed_owner, accept_loss, switch_off):
+                 renamed_aof, changed_owner, accept_loss, switch_off):
         start = time.monotonic()
         step()
         print("%4.1f s %s" % (time.monotonic() - start, step.__name__), flush=True)
