@@ -3,7 +3,7 @@
 #pragma once
 #include <stdbool.h>
 
-#define SLOTWIRE_VERSION "0.6.0-dev" /* the test main/version compares it with meson.build */
+#define SLOTWIRE_VERSION "0.6.0" /* the test main/version compares it with meson.build */
 
 struct version_commit {
     const char *hash; /* eight hexadecimal digits, all zero if the commit is unknown */

@@ -9,7 +9,7 @@
 name: slotwire
 
 x-container: &container
-  image: ${SLOTWIRE_IMAGE:-localhost/slotwire:0.6.0-dev}
+  image: ${SLOTWIRE_IMAGE:-localhost/slotwire:0.6.0}
   restart: unless-stopped
   read_only: true
   cap_drop: [ALL]

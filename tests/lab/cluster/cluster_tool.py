@@ -322,7 +322,7 @@ class DyingTarget:
                 return "-ERR Target node is not reachable on the cluster bus"
             self.jobs = [["name", "1", "target_node", self.IDS[1], "slot_ranges", "0-0", "state", "success"]]
             return "+OK"
-        info = "cluster_state:ok\r\nslotwire_version:0.6.0-dev\r\n"
+        info = "cluster_state:ok\r\nslotwire_version:0.6.0\r\n"
         return {"NODES": self.nodes(me), "INFO": info, "replication": "role:master", "GETSLOTMIGRATIONS": self.jobs,
                 "SHARDS": [["nodes", [["id", node] for node in shard]] for shard in (self.IDS[:1], self.IDS[1:])]}.get(word, "-ERR")
 
