@@ -163,8 +163,18 @@ static void restart(struct server *n, uint64_t ns)
     node_start(n);
 }
 
+static bool policies_are_equal(void)
+{
+    each_node (n) {
+        if (strcmp(n->policy, nodes[0].policy) != 0)
+            return false;
+    }
+    return true;
+}
+
 /* As containers do. Each node keeps its disk. With reconcile it also enters the other's failure
- * domain, except where no step could separate a shard's nodes again. */
+ * domain, except where no step could separate a shard's nodes again. That step needs equal eviction
+ * policies, which nodes with maxmemory need not have. */
 static void hosts_swap(struct server *n, struct server *other)
 {
     struct host *host = n->host;
@@ -174,7 +184,7 @@ static void hosts_swap(struct server *n, struct server *other)
     other->host->disk = disk;
     n->host = other->host;
     other->host = host;
-    if (has(reconcile) && has(cluster) && !has(sync)) {
+    if (has(reconcile) && has(cluster) && !has(sync) && policies_are_equal()) {
         n->domain = other->domain;
         other->domain = domain;
     }
