@@ -84,4 +84,9 @@ def one_shard(site):
     first, *others = sorted(nodes, key=lambda node: node.machine)
     if first.is_primary:  # its machine cannot be frozen
         layout.call(site, others[0].pod, "CLUSTER", "FAILOVER")
+    # As in Redis, CLUSTER SLOTS omits a replica until its offset is above 0. A client that connects to a new, empty shard
+    # before the first PING of the replication stream would know only the primary, and could ask no other node.
+    eventually("clients learn of the replicas", lambda: expect("the nodes that CLUSTER SLOTS omits", [
+        node.name for asked in nodes for node in nodes
+        if node.id not in str(layout.call(site, asked.pod, "CLUSTER", "SLOTS"))], []))
     frozen_machine(site)
