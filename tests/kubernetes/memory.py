@@ -9,8 +9,9 @@ from tests.kubernetes.installation import TIMEOUT, installed
 from tests.lib.cluster import expect
 
 CACHE = {"shards": 1, "directives.maxmemory-policy": "allkeys-lru", "minReadySeconds": 0}
-# The smallest sizes without and with a volume, and the default.
-SIZES = ({"memory": "256Mi", "storage.enabled": "false"}, {"memory": "512Mi", "storage.className": volumes.DISK},
+# The smallest sizes without and with a volume, and the default. Without volumes, a single shard needs two replicas.
+SIZES = ({"memory": "256Mi", "storage.enabled": "false", "replicas": 2},
+         {"memory": "512Mi", "storage.className": volumes.DISK},
          {"memory": "1536Mi", "storage.className": volumes.DISK})
 VALUE_BYTES = 1000
 BURST_BYTES = 64 * 2**20
@@ -18,6 +19,10 @@ BURST_BYTES = 64 * 2**20
 
 def counter(site, node, field):
     return int(re.search(rf"^{field}:(\d+)", layout.call(site, node.pod, "INFO"), re.M)[1])
+
+
+def is_connected(site, primary, replica):
+    return f"ip={replica.pod['status']['podIP']}," in layout.call(site, primary.pod, "INFO", "replication")
 
 
 def write_burst(site, primary):
@@ -54,14 +59,15 @@ def resync_under_load(site, primary, replica, full_syncs):
 
 
 def fill(site):
-    replica, primary = sorted(layout.settle(site), key=lambda node: node.is_primary)
+    replica, *_, primary = sorted(layout.settle(site), key=lambda node: node.is_primary)
     keys = counter(site, primary, "maxmemory") // VALUE_BYTES
     write_until(site, primary, "half of the keys are evicted", lambda: counter(site, primary, "evicted_keys") > keys / 2)
 
     # The primary buffers writes up to its limit, and the replica still has its data when the resync begins.
+    eventually("the replica is connected", lambda: expect("it is listed", is_connected(site, primary, replica), True))
     full_syncs = counter(site, primary, "sync_full")
     send_signal(site, replica, "SIGSTOP")
-    write_until(site, primary, "the stalled replica is disconnected", lambda: counter(site, primary, "connected_slaves") == 0)
+    write_until(site, primary, "the stalled replica is disconnected", lambda: not is_connected(site, primary, replica))
     write_burst(site, primary)
     send_signal(site, replica, "SIGCONT")
     resync_under_load(site, primary, replica, full_syncs)
