@@ -92,7 +92,7 @@ static struct data_files files(void *arg)
     files.aof_position = atomic_load_explicit(&aof->position, memory_order_relaxed);
     files.aof_loaded_position = atomic_load_explicit(&aof->loaded_position, memory_order_relaxed);
     files.aof_losses = atomic_load_explicit(&aof->watch.losses, memory_order_relaxed);
-    files.aof_openings = atomic_load_explicit(&aof->watch.openings, memory_order_relaxed);
+    files.aof_directory = atomic_load_explicit(&aof->watch.directory, memory_order_relaxed);
     files.aof_gap = aof_has_gap(node);
     files.aof_durable = aof_durable(node);
     /* A lost log is excluded, because the replicas lack its last writes too. */

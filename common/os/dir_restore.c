@@ -36,6 +36,14 @@ void path_absolute(char *to, size_t size, const char *path)
         to[0] = '\0';
 }
 
+uint64_t dir_identity(int fd)
+{
+    struct stat status;
+    if (fstat(fd, &status) != 0)
+        return DIR_IDENTITY_UNKNOWN;
+    return (uint64_t)status.st_dev << 32 ^ status.st_ino;
+}
+
 bool dir_locate(const char *home, int fd, char path[PATH_MAX])
 {
     char link[32];

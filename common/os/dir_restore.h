@@ -4,6 +4,7 @@
 #include <limits.h>
 #include <stdbool.h>
 #include <stddef.h>
+#include <stdint.h>
 #include <sys/stat.h>
 
 /* How often the owner of a file checks it, so that a loss is noticed well within a second. */
@@ -27,6 +28,10 @@ enum path_state path_check(int at_fd, const char *path, int fd);
  * kept. Stores "" if the working directory has no name, or if the result does not fit. */
 void path_absolute(char *to, size_t size, const char *path);
 
+#define DIR_IDENTITY_UNKNOWN 0
+/* Returns a number that distinguishes the directory from others for as long as it is open, so that
+ * another thread can compare it without the descriptor. DIR_IDENTITY_UNKNOWN on failure. */
+uint64_t dir_identity(int fd);
 /* Stores the current path of the open directory fd, which may be AT_FDCWD: home if that leads to
  * it, otherwise its new name. Returns false if no path does, as after its deletion. */
 bool dir_locate(const char *home, int fd, char path[PATH_MAX]);

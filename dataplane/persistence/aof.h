@@ -67,7 +67,7 @@ struct aof_watch {
     _Atomic(bool) lost, restoring;
     _Atomic(bool) requested;    /* w: any, then the thread */
     _Atomic(uint64_t) losses;   /* relaxed */
-    _Atomic(uint64_t) openings; /* of a directory; relaxed; w: whoever opens it */
+    _Atomic(uint64_t) directory; /* dir_identity() of folder_fd; relaxed; w: whoever opens it */
 };
 
 /* See aof_commit.h for both. */

@@ -17,6 +17,7 @@
 #include "aof_repair.h"
 #include "beside.h"
 #include "config.h"
+#include "dir_restore.h"
 #include "dir_sync.h"
 #include "file_write.h"
 #include "log.h"
@@ -569,7 +570,7 @@ static bool directory_open(struct aof *a, const char *path, bool creates,
     char real[PATH_MAX];
     aof_path_set(a, realpath(path, real) ? real : "");
     path_absolute(a->watch.home, sizeof(a->watch.home), path);
-    atomic_fetch_add_explicit(&a->watch.openings, 1, memory_order_relaxed);
+    atomic_store_explicit(&a->watch.directory, dir_identity(a->folder_fd), memory_order_relaxed);
     snprintf(error, AOF_ERROR_SIZE,
              "the directory %.128s is in use by another node: set another dir or appenddirname",
              path);

@@ -294,7 +294,7 @@ static void destination_adopt(struct aof *a, struct aof *to)
     memcpy(a->watch.home, to->watch.home, sizeof(a->watch.home));
     a->allocated_size = a->fd_size;
     aof_path_set(a, to->path);
-    atomic_fetch_add_explicit(&a->watch.openings, 1, memory_order_relaxed);
+    atomic_store_explicit(&a->watch.directory, dir_identity(a->folder_fd), memory_order_relaxed);
     to->fd = to->folder_fd = to->lock_fd = -1;
     to->manifest = (struct aof_manifest){0};
     aof_moved_forget(a);

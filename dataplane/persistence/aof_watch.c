@@ -11,6 +11,7 @@
 #include "aof_move.h"
 #include "aof_thread.h"
 #include "clock.h"
+#include "dir_restore.h"
 #include "log.h"
 #include "rdb_crc.h"
 #include "work_dir.h"
@@ -265,7 +266,7 @@ static bool directory_adopt(struct aof *a, const char *path, int former_fd,
     }
     close(a->folder_fd);
     a->folder_fd = fd;
-    atomic_fetch_add_explicit(&a->watch.openings, 1, memory_order_relaxed);
+    atomic_store_explicit(&a->watch.directory, dir_identity(fd), memory_order_relaxed);
     return true;
 }
 

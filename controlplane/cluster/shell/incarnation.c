@@ -74,10 +74,12 @@ static bool proof_remove(struct incarnation_proof *proof)
     if (proof->may_exist)
         proof_follow(proof);
     if (proof->may_exist && !proof_is_foreign(proof) && !incarnation_file_remove(proof->path)) {
-        log_warning("Cannot remove %s: %s", proof->path, strerror(errno));
+        if (!proof->removal_failed)
+            log_warning("Cannot remove %s: %s", proof->path, strerror(errno));
+        proof->removal_failed = true;
         return false;
     }
-    proof->may_exist = false;
+    proof->may_exist = proof->removal_failed = false;
     return true;
 }
 
@@ -140,6 +142,7 @@ void incarnation_init(struct incarnation *inc, const struct config *config)
     char aof_name[PATH_MAX];
     memset(inc, 0, sizeof(*inc));
     snprintf(aof_name, sizeof(aof_name), "%s/%s", config->appenddirname, config->appendfilename);
+    snprintf(inc->appenddirname, sizeof(inc->appenddirname), "%s", config->appenddirname);
     proof_init(&inc->aof, config->dir, aof_name);
     proof_init(&inc->rdb, config->dir, config->cluster_config_file);
     path_make(inc->position_path, config->dir, config->cluster_config_file, POSITION_FILE_SUFFIX);
@@ -204,32 +207,33 @@ void incarnation_begin(struct incarnation *inc)
     }
 }
 
-/* An AOF whose directory was renamed returns to the configured path when it opens a directory
- * again, as after BGREWRITEAOF. The proof must not stay behind. */
-static void aof_return_follow(struct incarnation *inc, const struct data_files *files)
+/* An AOF whose directory was renamed returns to appenddirname when it opens a directory again, as
+ * after BGREWRITEAOF. Removes a proof that has stayed behind, and places the next beside the AOF.
+ * Returns false if that fails, or if the AOF is in neither place: no proof may be written then. */
+static bool aof_directory_follow(struct incarnation *inc, const struct data_files *files)
 {
-    char copy[PATH_MAX];
     struct incarnation_proof *proof = &inc->aof;
-    if (files->aof_openings == inc->aof_openings)
-        return;
-    inc->aof_openings = files->aof_openings;
-    const char *home_dir = dirname(strcpy(copy, proof->home));
-    bool has_stayed_behind =
-        proof->dir_fd >= 0 && path_check(AT_FDCWD, home_dir, proof->dir_fd) == PATH_REPLACED;
-    if (has_stayed_behind && !incarnation_proofs_remove(inc))
-        return;
-    if (has_stayed_behind) {
-        close(proof->dir_fd);
-        proof->dir_fd = -1;
+    uint64_t directory = files->aof_directory;
+    if (directory == DIR_IDENTITY_UNKNOWN || (inc->aof_proven && directory == inc->aof_directory))
+        return true;
+    if (dir_identity(proof->dir_fd) != directory) {
+        if (!incarnation_proofs_remove(inc))
+            return false;
+        if (proof->dir_fd >= 0)
+            close(proof->dir_fd);
+        /* Relative, because dir itself may have been renamed. */
+        proof->dir_fd = dir_open(AT_FDCWD, inc->appenddirname);
+        if (dir_identity(proof->dir_fd) != directory)
+            return false;
     }
-    proof_follow(proof);
+    inc->aof_directory = directory;
+    return true;
 }
 
 void incarnation_aof_follow(struct incarnation *inc, const char *node_id, bool wanted,
                             const struct data_files *files)
 {
     char subject[INCARNATION_SUBJECT_SIZE];
-    aof_return_follow(inc, files);
     /* The proof is lost with the AOF, which may have been restored since the last call. */
     bool was_lost = files->aof_losses != inc->aof_losses;
     inc->aof_losses = files->aof_losses;
@@ -239,7 +243,7 @@ void incarnation_aof_follow(struct incarnation *inc, const char *node_id, bool w
             (void)incarnation_proofs_remove(inc);
         return;
     }
-    if (inc->aof_proven)
+    if (!aof_directory_follow(inc, files) || inc->aof_proven)
         return;
     /* What was acknowledged under another appendfsync must reach the disk first. */
     if (inc->sync_goal == 0) {
@@ -254,11 +258,12 @@ void incarnation_aof_follow(struct incarnation *inc, const char *node_id, bool w
 void incarnation_exit_prepare(struct incarnation *inc, const char *node_id, const char *replid,
                               const struct data_files *files)
 {
-    aof_return_follow(inc, files);
+    bool aof_is_provable =
+        files->aof_whole && !inc->dir_changed && aof_directory_follow(inc, files);
     bool is_proven = inc->aof_proven && files->aof_losses == inc->aof_losses;
     if (inc->value == 0 || is_proven || !files->log_settled)
         return;
-    if (files->aof_whole && files->aof_written >= files->log_end && !inc->dir_changed) {
+    if (aof_is_provable && files->aof_written >= files->log_end) {
         aof_subject(inc->exit_subject, node_id);
         position_begin(inc, files->aof_position);
         inc->exit_proof = &inc->aof;

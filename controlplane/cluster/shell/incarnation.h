@@ -27,13 +27,14 @@ struct data_files {
     uint64_t aof_position, aof_loaded_position; /* as in struct aof */
     uint64_t aof_durable, aof_stalled_us;       /* as in aof_commit.h */
     uint64_t aof_losses;                        /* how often its files were deleted or replaced */
-    uint64_t aof_openings;                      /* how often it has opened a directory */
+    uint64_t aof_directory;                     /* dir_identity() of the directory that it uses */
 };
 
 struct incarnation_proof {
     char home[PATH_MAX], path[PATH_MAX]; /* as configured, and after a rename of its directory */
     int dir_fd;                          /* -1: not open */
     bool may_exist;
+    bool removal_failed; /* already logged */
     struct stat written; /* st_ino is 0 if the file is unknown */
 };
 
@@ -44,7 +45,9 @@ struct incarnation {
     int position_fd; /* -1: not open */
     /* Of a position file that was deleted. The AOF thread may still be using it. -1: none. */
     int former_position_fd;
-    uint64_t aof_losses, aof_openings; /* as last seen in struct data_files */
+    uint64_t aof_losses;    /* at the last incarnation_aof_follow() */
+    uint64_t aof_directory; /* as in struct data_files, when the proof was last found there */
+    char appenddirname[PATH_MAX];
     /* Of a value that an earlier run has left; otherwise 0. */
     uint64_t loaded_position;
     bool touched;

@@ -11,6 +11,7 @@
 #include <unistd.h>
 #include <cmocka.h>
 #include "config.h"
+#include "dir_restore.h"
 #include "incarnation.h"
 #include "test_folder.h"
 
@@ -178,10 +179,23 @@ static void test_proof_follows_a_renamed_directory(void **state)
     assert_int_equal(unlink("new/aof.manifest") | rmdir("new") | rmdir("old"), 0);
 }
 
+static struct data_files synced_in(const char *directory)
+{
+    struct data_files files = synced;
+    int fd = open(directory, O_RDONLY | O_DIRECTORY);
+    files.aof_directory = dir_identity(fd);
+    assert_int_equal(close(fd), 0);
+    return files;
+}
+
+static void follow_twice(const struct data_files *files)
+{
+    incarnation_aof_follow(&inc, "node", true, files);
+    incarnation_aof_follow(&inc, "node", true, files);
+}
+
 static void test_proof_returns_with_the_aof(void **state)
 {
-    struct data_files reopened = synced;
-    reopened.aof_openings = 1;
     config.appenddirname = "home";
     for (int shuts_down = 0; shuts_down <= 1; shuts_down++) {
         assert_int_equal(mkdir("home", 0700), 0);
@@ -189,15 +203,76 @@ static void test_proof_returns_with_the_aof(void **state)
         prove_aof();
         assert_int_equal(rename("home", "renamed") | mkdir("home", 0700), 0);
         test_file_write("home/aof.manifest", "", 0);
-        for (unsigned i = 0; i < 2 && !shuts_down; i++)
-            incarnation_aof_follow(&inc, "node", true, &reopened);
+        struct data_files reopened = synced_in("home");
         if (shuts_down)
             shut_down("history", &reopened);
+        else
+            follow_twice(&reopened);
         assert_int_equal(rmdir("renamed"), 0);
         assert_true(restart(&always));
         assert_true(incarnation_proofs_remove(&inc));
         assert_int_equal(unlink("home/aof.manifest") | rmdir("home"), 0);
     }
+}
+
+/* dir is renamed and a copy takes its place. The AOF then opens its directory twice. */
+static void test_proof_avoids_a_copy_of_dir(void **state)
+{
+    char dir[PATH_MAX];
+    snprintf(dir, sizeof(dir), "%s/dir", folder.path);
+    config.dir = dir;
+    config.appenddirname = "home";
+    assert_int_equal(mkdir("dir", 0700), 0);
+    assert_int_equal(mkdir("dir/home", 0700) | chdir("dir"), 0);
+    assert_false(restart(&always));
+    prove_aof();
+    assert_int_equal(rename(dir, "../old"), 0);
+    assert_int_equal(mkdir(dir, 0700), 0);
+    assert_int_equal(mkdir("../dir/home", 0700), 0);
+    struct data_files reopened = synced_in("home");
+    follow_twice(&reopened);
+    assert_int_equal(access("home/" AOF_PROOF, F_OK), 0);
+
+    assert_int_equal(rename("home", "renamed"), 0);
+    assert_int_equal(mkdir("home", 0700), 0);
+    reopened = synced_in("home");
+    follow_twice(&reopened);
+    assert_int_equal(unlink("home/" AOF_PROOF) | unlink("nodes.conf" POSITION_FILE_SUFFIX), 0);
+    assert_int_equal(rmdir("home") | rmdir("renamed") | rmdir("../dir/home"), 0);
+    assert_int_equal(rmdir(dir) | rmdir("../old"), 0);
+}
+
+static void test_aof_in_another_place_is_not_proven(void **state)
+{
+    prove_aof();
+    assert_int_equal(mkdir("elsewhere", 0700), 0);
+    struct data_files moved = synced_in("elsewhere");
+    follow_twice(&moved);
+    assert_false(inc.aof_proven);
+    shut_down(NULL, &moved);
+    assert_false(restart(&always));
+    assert_int_equal(rmdir("elsewhere"), 0);
+}
+
+static void test_failed_removal_of_a_stale_proof_is_repeated(void **state)
+{
+    config.appenddirname = "home";
+    assert_int_equal(mkdir("home", 0700), 0);
+    assert_false(restart(&always));
+    prove_aof();
+    assert_int_equal(rename("home", "renamed"), 0);
+    assert_int_equal(mkdir("home", 0700), 0);
+    /* A directory cannot be unlinked, and counts as the node's proof if that is unknown. */
+    assert_int_equal(unlink("renamed/" AOF_PROOF), 0);
+    assert_int_equal(mkdir("renamed/" AOF_PROOF, 0700), 0);
+    inc.aof.written.st_ino = 0;
+    struct data_files reopened = synced_in("home");
+    follow_twice(&reopened);
+    assert_false(inc.aof_proven);
+    assert_int_equal(rmdir("renamed/" AOF_PROOF), 0);
+    follow_twice(&reopened);
+    assert_int_equal(unlink("home/" AOF_PROOF), 0);
+    assert_int_equal(rmdir("home") | rmdir("renamed"), 0);
 }
 
 static void test_aof_proof_ends(void **state)
@@ -284,6 +359,9 @@ int main(void)
         TEST(test_renumbered_proof_is_removed),
         TEST(test_proof_follows_a_renamed_directory),
         TEST(test_proof_returns_with_the_aof),
+        TEST(test_proof_avoids_a_copy_of_dir),
+        TEST(test_aof_in_another_place_is_not_proven),
+        TEST(test_failed_removal_of_a_stale_proof_is_repeated),
         TEST(test_aof_proof_ends),
         TEST(test_replaced_aof),
         TEST(test_older_aof_is_rejected),
