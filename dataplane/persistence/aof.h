@@ -65,8 +65,8 @@ struct aof_watch {
     uint64_t checked_us;
     bool replaced; /* the last loss was to other files */
     _Atomic(bool) lost, restoring;
-    _Atomic(bool) requested;    /* w: any, then the thread */
-    _Atomic(uint64_t) losses;   /* relaxed */
+    _Atomic(bool) requested;     /* w: any, then the thread */
+    _Atomic(uint64_t) losses;    /* relaxed */
     _Atomic(uint64_t) directory; /* dir_identity() of folder_fd; relaxed; w: whoever opens it */
 };
 
