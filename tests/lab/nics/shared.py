@@ -518,7 +518,7 @@ def test_added_queues():
 
         on(host, "ethtool -L eth0 rx 4")
         within(60, "the kernel's path", lambda: path(node) == ("kernel", "queues"))
-        assert node.has_logged("has 4 RX queues")
+        within(60, "the node reports the queues", lambda: node.has_logged("has 4 RX queues"))
         migrate()
         by_kernel = [Client(host.ip, timeout=60) for _ in range(8)]
         for client in by_kernel:
@@ -587,7 +587,7 @@ def test_pods():
                 expect("the next clients are served", [is_served(pod.ip) for _ in range(5)], [True] * 5)
                 replicate(node, 1)
                 expect("a later client is served", is_served(pod.ip), True)
-                assert node.has_logged("miss the XDP hook")
+                within(60, "the node reports the detour", lambda: node.has_logged("miss the XDP hook"))
                 pod.route()
                 within(60, "the bypass for clients", lambda: served_by_node(pod, pod.ip))
                 within(60, "the bypass for the primary's host", lambda: served_by_node(pod, pod.ip, primary))
