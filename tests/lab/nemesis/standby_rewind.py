@@ -49,6 +49,7 @@ class Run:
         self.ledger = Ledger(RANGE_OF)
         self.data = Data(self.rng, self.ledger)
         self.outage, self.round_at, self.equal_at, self.has_replaced = None, 0, 0, False
+        self.forked_at = 0  # the last step that may have started a new replication ID
         self.unclaimed_copies = []  # what has survived the current crash in slots that no node claimed
 
     def observe(self):
@@ -93,6 +94,7 @@ class Run:
             node = self.rng.choice(replicas)
             report("fail over to node %d" % node)
             site.fail_over(node)
+            self.forked_at = time.monotonic()
 
     def move_slots(self):
         site = self.rng.choice([self.active, self.active, self.standby])
@@ -119,7 +121,7 @@ class Run:
         for crash in self.ledger.crashes:
             crash.loses_witness |= old in crash.restarted  # only its nodes.conf has the record of that restart
         self.active.replace(old, self.spare)
-        self.spare = old
+        self.spare, self.forked_at = old, time.monotonic()
 
     def switch_over(self):
         must("switchover", *self.standby.addresses(), "--yes")
@@ -181,7 +183,8 @@ class Run:
             self.crash(self.active, {shard.nodes[0]: self.rng.choice(["current", "no data"])}, "kill", lag.close)
 
     def change_files(self, site, node, kind):
-        """Returns the time since which the files know of no loss, and whether nodes.conf has lost a part of the history."""
+        """Returns the time since which the files know of no loss, whether nodes.conf has lost a part of the history, and whether
+        the data is from before a fork."""
         copies = [copy for copy in site.copies[node] if copy.has_valid_state or "state" not in kind]
         if kind == "nothing":
             self.data.remove_saved_files([node])
@@ -192,9 +195,9 @@ class Run:
             copy = self.rng.choice(copies[-3:] + copies)
             put_files(node, DATA * ("data" in kind) + STATE * ("state" in kind), copy.files)
             report("  node %d has its files of %.3f" % (node, copy.time))
-            return copy.since, "state" in kind and copy.time < site.repaired_at
+            return copy.since, "state" in kind and copy.time < site.repaired_at, "data" in kind and copy.time < self.forked_at
         since = 0 if kind == "current" and not site.has_aof else self.equal_at
-        return since, kind == "nothing" and self.equal_at < site.repaired_at
+        return since, kind == "nothing" and self.equal_at < site.repaired_at, False
 
     def crash(self, site, victims, action, while_down=lambda: None, moving=(), when_serving=lambda: None):
         """Ends the nodes with that action of the lab, gives each its kind of files, and restores the service. The moving probes
@@ -212,8 +215,9 @@ class Run:
             self.observe()
         held, written = dict(self.data.held), dict(self.data.written)
         changes = {node: self.change_files(site, node, kind) for node, kind in victims.items()}
-        since = min(since for since, _ in changes.values())
-        amnesiacs = {node for node, (_, has_forgotten) in changes.items() if has_forgotten}
+        since = min(since for since, _, _ in changes.values())
+        amnesiacs = {node for node, (_, has_forgotten, _) in changes.items() if has_forgotten}
+        unrelated = {node for node, (_, _, skips_fork) in changes.items() if skips_fork}
         for node in self.rng.sample(list(victims), len(victims)):
             time.sleep(self.rng.choice([0, 0, 0.3, 2.5]))
             Ours(node).launch()
@@ -231,6 +235,7 @@ class Run:
                              dict.fromkeys(own, EMPTY),
                              imported={probe: at for probe, at in site.moved.items() if probe in own},
                              loses_witness=not amnesiacs.isdisjoint(shard.nodes),
+                             skips_fork=not unrelated.isdisjoint(shard.nodes),
                              restarted=victims.keys() & set(shard.nodes))
                        for shard, own in zip(struck, probes)]
             self.ledger.crashes += crashes
@@ -238,6 +243,7 @@ class Run:
             when_serving()
             self.complete(crashes, victims)
         site.make_whole()
+        self.forked_at = time.monotonic()
         self.write()
 
     def complete(self, crashes, victims):

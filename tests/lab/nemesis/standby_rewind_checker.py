@@ -18,6 +18,7 @@ ANOMALIES = {
 }
 EMPTY = frozenset()
 NO_TAIL = -1
+CLOCK_SKEW_SECONDS = 5  # docs/internals/standby.md, "A slot that has moved"
 
 
 @dataclass
@@ -48,6 +49,7 @@ class Crash:
     imported: dict = field(default_factory=dict)  # when each probe had last migrated, if it had
     loses_witness: bool = False  # a nodes.conf has lost the record of an earlier restart, failover or migration
     restarted: set = field(default_factory=set)  # the nodes
+    skips_fork: bool = False  # a node has data files from before an earlier restart or failover
 
 
 @dataclass
@@ -215,9 +217,10 @@ def _describe(slots):
 
 def _precedes_import(ledger, halt, probe):
     """Returns whether the standby's state is from a former owner's history, and the new owner has restarted since. Its files
-    may be older or newer than the migration, which proves nothing."""
+    may be older or newer than the migration, which proves nothing. If they skip a fork, only clocks can tell whose state it is."""
     origin = _origin(ledger, _first_sighting(ledger, Sighting(halt.time, probe, halt.held[probe])))
-    return any(crash.time >= halt.since and probe in crash.imported and (not origin or origin.time <= crash.imported[probe])
+    return any(crash.time >= halt.since and probe in crash.imported
+               and (not origin or origin.time <= crash.imported[probe] + CLOCK_SKEW_SECONDS * crash.skips_fork)
                for crash in ledger.crashes)
 
 

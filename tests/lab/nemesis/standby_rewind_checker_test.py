@@ -113,6 +113,11 @@ class Halts(unittest.TestCase):
     def test_it_must_be_recorded_once_the_standby_has_followed_its_new_owner(self):
         self.assertEqual(halt((), crash(OLD, imported={LOST: 17})), {"missing_slots"})
 
+    def test_files_that_skip_a_fork_leave_a_recent_migration_in_doubt(self):
+        self.assertEqual(halt((), crash(OLD, imported={LOST: 17}, skips_fork=True)), set())
+        self.assertEqual(halt((), crash(OLD, imported={LOST: 12}, skips_fork=True)), {"missing_slots"})
+        self.assertEqual(change(NEW, OLD, crashes=[crash(OLD, imported={LOST: 17}, skips_fork=True)]), {"vanished"})
+
     def test_a_slot_without_a_witness_need_not_be_recorded_but_must_not_vanish(self):
         self.assertEqual(halt((), crash(OLD, loses_witness=True)), set())
         self.assertEqual(change(NEW, OLD, crashes=[crash(OLD, loses_witness=True)]), {"vanished"})

@@ -266,6 +266,8 @@ class RewindSite:
         for before, after in itertools.pairwise(borders):
             if before + 1 < after:
                 eventually("the range is in one shard", lambda b=before, a=after: gather(b + 1, a - 1))
+        if completes:  # a node dates consecutive arrivals with the last one
+            self.moved.update(dict.fromkeys(probes, time.monotonic()))
         self.make_whole()
 
     def fail_over(self, replica):
