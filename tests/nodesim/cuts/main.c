@@ -102,6 +102,7 @@ static void layout_run(const struct cut_case *first)
 {
     uint64_t with = BIT(F_cluster) | BIT(F_aof) | BIT(F_always);
     plan_draw(&(struct plan_request){.seed = options.seed, .with = with, .without = ~with});
+    plan.tuning.needs_acks = true; /* the time limits assume it */
     os_run(options.seed, &plan.tuning, scenario);
 }
 

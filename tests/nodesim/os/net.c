@@ -31,6 +31,7 @@ struct socket {
     bool is_encrypted, has_sent_multi;
     void (*on_peer_send)(void *arg), *watcher;
     uint64_t rto_ns;
+    uint64_t unacknowledged_ns; /* when the first packet without an answer arrived; 0: none */
     int error;
     bool fin_queued, fin_received, reset_queued, resets_on_close, closed;
 };
@@ -140,6 +141,14 @@ static void fin_precedes_reset(struct socket *s)
         data_arrives(s);
 }
 
+/* Returns true if the sender only repeats its first unacknowledged segment. */
+static bool awaits_acknowledgement(struct socket *s, bool is_answered)
+{
+    if (is_answered || s->unacknowledged_ns == 0)
+        s->unacknowledged_ns = is_answered ? 0 : now_ns;
+    return tuning.needs_acks && !is_answered && now_ns - s->unacknowledged_ns > RTO_MIN_NS;
+}
+
 static void packet_arrives(struct timer *timer)
 {
     struct socket *s = container_from(timer, struct socket, timer), *peer = s->peer;
@@ -152,7 +161,8 @@ static void packet_arrives(struct timer *timer)
     }
     bool unwanted =
         peer != NULL && (peer->state == DEAD || (peer->closed && queue_len(&s->unsent) > 0));
-    if (!arrives || (!answered && (unwanted || s->state == CONNECTING))) {
+    if (!arrives || awaits_acknowledgement(s, answered) ||
+        (!answered && (unwanted || s->state == CONNECTING))) {
         retransmit(s);
         return;
     }

@@ -61,6 +61,7 @@ struct os_tuning {
     uint64_t stall_max_ns, latency_ns;
     size_t socket_buffer_bytes;
     bool splits_segments;
+    bool needs_acks; /* as in Linux, a sender without acknowledgements stops at its first timeout */
     bool zeroes_torn_tails; /* after a power cut, a file can have its new size without the data */
 };
 
