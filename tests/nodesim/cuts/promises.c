@@ -7,8 +7,8 @@
 /* The longest retransmission timeout of the simulated TCP, and a node's own wait to reconnect. */
 #define RECONNECT_NS (1600 * MS + TIMEOUT_NS / 2)
 #define NEWS_LIMIT_NS later(TIMEOUT_NS, 3 * SECONDS)
-/* After a cut of one direction, packets arrive until their sender reconnects. A replica then waits
- * up to 1.5 s for a sibling. */
+/* After a cut of one direction, packets arrive until their sender's first retransmission. A replica
+ * then waits up to 1.5 s for a sibling. */
 #define FAILOVER_LIMIT_NS (TIMEOUT_NS * 3 / 2 + 2 * SECONDS)
 #define MINORITY_LIMIT_NS (2 * TIMEOUT_NS)
 /* A primary that has been in a minority, or flagged as failed, waits before it serves again. */
@@ -36,6 +36,7 @@ static struct shard {
 static uint64_t step_ns;   /* the last; it may be in the future */
 static uint64_t change_ns; /* the last change of a node's own role or slots, or of an epoch */
 static uint64_t secure_ns; /* since when all leaders are the same, and reach a majority */
+static unsigned leaving;   /* the nodes that have received SIGTERM since they started */
 static char problem[256];
 
 static uint64_t later(uint64_t a, uint64_t b)
@@ -139,8 +140,9 @@ static const char *wrong_role(unsigned node)
     unsigned primary = leaders[shard_of[node]];
     if (!(reach_connected(node) >> primary & 1))
         return NULL;
+    /* A node stops answering shortly before it exits, which has a limit of its own. */
     if (!views[node].has_answered)
-        return problem_set("%s does not answer", name_of(node));
+        return leaving >> node & 1 ? NULL : problem_set("%s does not answer", name_of(node));
     if (node == primary ? entry_leads(own, shard_of[node]) : own->primary == primary)
         return NULL;
     return problem_set("%s leads the shard, but %s is %s", name_of(primary), name_of(node),
@@ -397,8 +399,14 @@ void promises_note_progress(void)
     step_ns = later(step_ns, now_ns);
 }
 
+void promises_note_sigterm(unsigned node)
+{
+    leaving |= 1u << node;
+}
+
 void promises_note_start(unsigned node)
 {
+    leaving &= ~(1u << node);
     each_shard (shard)
         shards[shard].copies &= ~(1u << node);
 }

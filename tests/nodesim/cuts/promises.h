@@ -27,6 +27,7 @@ bool shard_serves(unsigned shard);
 void promises_note_step(bool restores);
 /* An operation that a step has started is still running, or has just ended. */
 void promises_note_progress(void);
+void promises_note_sigterm(unsigned node);
 void promises_note_start(unsigned node);
 /* The shard's leader is asked to hand over to one of these nodes. */
 void promises_note_handover(unsigned shard, unsigned successors);

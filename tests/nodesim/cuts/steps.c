@@ -207,6 +207,7 @@ static void node_terminate(unsigned node)
         promises_note_handover(shard_of[node], replicas);
     process_terminate(nodes[node].process);
     terminated_ns[node] = now_ns;
+    promises_note_sigterm(node);
 }
 
 static void failover_request(unsigned node)
