@@ -61,6 +61,8 @@ cuts_tests = {
   'sibling_duel': ['--seed', '28021200', 'site/sync send:a:B+link:A:B failover:A mend:A:B+kill:B+dial:b:a bus:B:b2 start:B stall:b2 wait'],
   'empty_candidate': ['--seed', '29002200', 'site link:a:b+send:B:A+dial:b:b2+bus:B:a mend:a:b+sigterm:a start:a kill:b2+sigterm:b+start:b+kill:a'],
   'orphaned_replica': ['--seed', '29102200', 'uneven/sync dial:a2:C+send:b:C+bus:A:B dial:a:b wait send:C:a2 failover:a+failover:a+join:b+kill:b wait'],
+  'stale_handover': ['--seed', '2', 'pairs stall:a+sigterm:A start:A start:a', 'site/sync stall:a+sigterm:A start:A start:a'],
+  'one_way_witness': ['--seed', '941877592', 'site/sync send:B:A+send:X:B failover:b'],
   'cuts_single': ['--cuts', '1', '--sample', '50', '--keep-going'],
   'cuts_pairs': ['--cuts', '2', '--sample', '50', '--keep-going'],
   'cuts_random': ['--random', '15', '--keep-going'],

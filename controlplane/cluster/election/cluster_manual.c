@@ -23,6 +23,7 @@
 #define PAUSED_VALID_US (500 * MS)
 #define MFSTART_TRANSIT_US (300 * MS)
 #define PAUSE_PING_US (100 * MS)
+#define STALL_BACKLOG_US (300 * MS) /* to read the messages that have waited during a stall */
 
 /* ---- the replica ---- */
 
@@ -166,13 +167,23 @@ void election_admin_failover(struct cluster *c, const struct cluster_admin *admi
     cluster_admin_ok(c, admin);
 }
 
+/* Returns why this replica does not follow its primary's request, or NULL. */
+static const char *succession_obstacle(const struct cluster *c)
+{
+    if (c->replication.shuts_down)
+        return lead_verdict_text(LEAD_SHUTS_DOWN);
+    /* The primary may have restarted since it asked, and would pause its writes for nothing. */
+    if (c->stall_end_us != 0 && c->now_us - c->stall_end_us < STALL_BACKLOG_US)
+        return "this node has stalled, so the request may be out of date";
+    return failover_obstacle(c, LEAD_BY_FAILOVER);
+}
+
 void manual_succeed_take(struct cluster *c, struct cluster_node *sender,
                          const struct bus_message *m)
 {
     if (sender != c->self->primary || c->election.manual != MANUAL_NONE)
         return;
-    const char *obstacle = c->replication.shuts_down ? lead_verdict_text(LEAD_SHUTS_DOWN)
-                                                     : failover_obstacle(c, LEAD_BY_FAILOVER);
+    const char *obstacle = succession_obstacle(c);
     if (obstacle) {
         cluster_log(c, LOG_LEVEL_WARNING, "Cannot take over before the primary shuts down: %s",
                     obstacle);

@@ -215,6 +215,7 @@ static void stalled(struct cluster *c)
     for (uint32_t i = 0; i < c->node_count; i++)
         c->nodes[i]->heard = false;
     c->stalled = true;
+    c->stall_end_us = c->now_us;
     c->health_want = true;
 }
 
