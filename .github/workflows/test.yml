@@ -55,6 +55,13 @@ jobs:
           init-shell: none
           post-cleanup: none
 
+      # GITHUB_PATH puts each directory first in the PATH of the later steps.
+      - name: Install GCC and Node.js
+        run: |
+          for tool in gcc-16 node-26; do
+            tests/lib/with_peer "$tool" sh -c 'echo "${PATH%%:*}" >> "$GITHUB_PATH"'
+          done
+
       - name: Install Redis and Valkey
         run: |
           for peer in redis-7.4 redis-8.8 valkey-9.1; do
