@@ -4,11 +4,31 @@ project('slotwire', 'c',
   version: '0.6.0',
   license: 'BSD-3-Clause',
   meson_version: '>=1.0.0',
-  default_options: ['c_std=gnu11', 'warning_level=2', 'werror=true', 'buildtype=release',
+  default_options: ['warning_level=2', 'werror=true', 'buildtype=release',
                     'b_ndebug=false', 'b_staticpic=false', 'b_pie=false'])
 
 cc = meson.get_compiler('c')
 fs = import('fs')
+
+required_release = {'gcc': 16, 'clang': 22}.get(cc.get_id(), 0)
+compiler_release = cc.version().split('.')[0].to_int()
+if required_release == 0 or compiler_release < required_release
+  unsupported = '@0@ @1@ is not supported: slotwire requires GCC 16 or clang 22, or later.'.format(cc.get_id(), cc.version())
+  if not get_option('any_compiler')
+    error(unsupported + ' Select another compiler with CC in a new build directory, or try this one with -Dany_compiler=true.')
+  endif
+  warning(unsupported)
+endif
+
+# Debian 12's meson does not accept this standard as a value of c_std.
+add_project_arguments('-std=gnu23', language: 'c')
+# Since GCC 15, {0} clears only the first member of a union. The code expects it to clear the whole union.
+add_project_arguments(cc.get_supported_arguments('-fzero-init-padding-bits=unions'), language: 'c')
+
+# Each compiler release adds warnings, so they are errors only with the required releases, or with -Dstrict=true.
+if compiler_release != required_release and not get_option('strict')
+  add_project_arguments('-Wno-error', language: 'c')
+endif
 
 dpdk = dependency('libdpdk', method: 'pkg-config')
 if dpdk.version().version_compare('<22.11') or dpdk.version().version_compare('>=25.12')
@@ -17,12 +37,6 @@ if dpdk.version().version_compare('<22.11') or dpdk.version().version_compare('>
     error(unsupported + ' Select another installation with PKG_CONFIG_PATH, or try this one with -Dany_dpdk=true.')
   endif
   warning(unsupported)
-endif
-
-# Each compiler release adds warnings, so they are errors only with the compilers of Debian 12, or with -Dstrict=true.
-compiler_release = cc.get_id() + ' ' + cc.version().split('.')[0]
-if compiler_release not in ['gcc 12', 'clang 14'] and not get_option('strict')
-  add_project_arguments('-Wno-error', language: 'c')
 endif
 
 arm64 = host_machine.cpu_family() == 'aarch64'

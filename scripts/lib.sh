@@ -10,8 +10,9 @@ export PATH=$PATH:/usr/local/sbin:/usr/sbin:/sbin
 # The root of all Python imports (pyproject.toml). Scripts that start each other add it only once.
 [[ ${PYTHONPATH:-}: == "$root":* ]] || export PYTHONPATH=$root${PYTHONPATH:+:$PYTHONPATH}
 
-# gcc needs make to run link-time optimisation on several CPUs.
-build_packages=(gcc libc6-dev make mold meson ninja-build pkg-config python3 libdpdk-dev liburcu-dev libjemalloc-dev
+# GCC itself is the user's to install, because Debian's is too old. It needs make to run link-time optimisation on
+# several CPUs.
+build_packages=(binutils libc6-dev make mold meson ninja-build pkg-config python3 libdpdk-dev liburcu-dev libjemalloc-dev
   libcmocka-dev libxxhash-dev libssl-dev libbsd-dev libxdp-dev libbpf-dev libelf-dev libnuma-dev
   libjansson-dev libpcap-dev libibverbs-dev zlib1g-dev libhiredis-dev liblzf-dev liblz4-dev libisal-dev liblua5.1-0-dev
   libmnl-dev libpcre2-dev)
@@ -26,7 +27,7 @@ say() { printf '%s\n' "$*"; }
 die() { printf '%s: %s\n' "$(basename "$0")" "$*" >&2; exit 1; }
 
 # need_root ARG...: the script's own arguments. Without root it begins anew as root, by sudo or else su, which ask for
-# a password where they want one; the settings SLOTWIRE_* go along.
+# a password where they want one; CC and the settings SLOTWIRE_* go along.
 need_root() {
   [ "$(id -u)" = 0 ] || exec_as_root "$root/scripts/$(basename "$0")" "$@"
 }
@@ -35,7 +36,7 @@ need_root() {
 exec_as_root() {
   [ -z "${SLOTWIRE_ASKED:-}" ] || die "root is required, but sudo or su did not grant it"
   local again=(env SLOTWIRE_ASKED=1) name
-  for name in $(compgen -e SLOTWIRE_); do again+=("$name=${!name}"); done
+  for name in ${CC:+CC} $(compgen -e SLOTWIRE_); do again+=("$name=${!name}"); done
   again+=("$@")
   if command -v sudo > /dev/null; then exec sudo "${again[@]}"; fi
   [ -t 0 ] || die "root is required, but sudo is not installed and su has no terminal for its password prompt; run this as root"
@@ -113,6 +114,14 @@ install_packages() (
   apt-get update -q "${wait_for_lock[@]}" > "$log" 2>&1 < /dev/null || true
   apt-get install -y -q --no-install-recommends "${wait_for_lock[@]}" "$@" >> "$log" 2>&1 < /dev/null
 )
+
+# Exits unless Node.js and npm can run the tests' client libraries. Debian's packages are too old to install instead.
+need_node() {
+  local required=26 found
+  found=$(node --version 2> /dev/null) || found=none
+  [[ $found =~ ^v([0-9]+) ]] && ((BASH_REMATCH[1] >= required)) && command -v npm > /dev/null && return 0
+  die "the tests of client libraries require Node.js $required or later, with npm (found: $found)"
+}
 
 # Prints the Debian mirror for debootstrap.
 mirror() {

@@ -10,7 +10,7 @@ is_ubuntu() { grep -qsx ID=ubuntu /etc/os-release; }
 package_content() {
   case $1 in
     libc6-dev) echo header stdio.h ;;
-    gcc-aarch64-linux-gnu | libc6-dev-arm64-cross) echo program aarch64-linux-gnu-gcc ;;
+    libc6-dev-arm64-cross) echo header /usr/aarch64-linux-gnu/include/stdio.h ;;
     gcc-x86-64-linux-gnu | libc6-dev-amd64-cross) echo program x86_64-linux-gnu-gcc ;;
     libcmocka-dev) echo library cmocka ;;
     libhiredis-dev) echo library hiredis ;;
@@ -21,9 +21,10 @@ package_content() {
     libpcre2-dev) echo library libpcre2-8 ;;
     liburcu-dev) echo library liburcu-qsbr ;;
     zlib1g-dev) echo library zlib ;;
-    libclang-rt-dev) echo program clang ;;
+    libclang-rt-22-dev) echo program clang-22 ;;
     lib*-dev) echo library "${1%-dev}" ;;
     python3-*) echo Python-module "$(tr - _ <<< "${1#python3-}")" ;;
+    binutils) echo program ld ;;
     dnsmasq-base) echo program dnsmasq ;;
     dpdk-dev) echo program dpdk-testpmd ;;
     dpkg-dev) echo program dpkg-shlibdeps ;;
@@ -33,7 +34,6 @@ package_content() {
     kamailio-redis-modules) echo program kamailio ;;
     ninja-build) echo program ninja ;;
     nftables) echo program nft ;;
-    nodejs) echo program node ;;
     openssh-client) echo program ssh ;;
     openvswitch-switch) echo program ovs-vsctl ;;
     php-*) echo program php ;;

@@ -28,7 +28,8 @@ BUILDS = {
     "tsan": ("build-tsan", f"build_node {SANITIZED}' -Db_sanitize=thread"),
     "nodesim": ("build-nodesim", f"build_node {SANITIZED}' -Dnodesim=true -Db_staticpic=true -Dtests=disabled"),
     # Not optimised, because this build is mainly a compile check.
-    "fuzz": ("build-fuzz-check", "CC=clang build_node -Dbuildtype=plain -Dfuzz=true -Db_sanitize=address -Db_lundef=false"),
+    "fuzz": ("build-fuzz-check",
+             "CC=clang-22 build_node -Dbuildtype=plain -Dfuzz=true -Db_sanitize=address -Db_lundef=false"),
 }
 
 

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Cross-compiles for arm64, and runs the quick start, the unit tests and the quick tier under qemu-user.
-# It adds a foreign architecture to dpkg, so tests/platforms.sh runs it in a root file system of its own.
+# It adds a foreign architecture to dpkg, so tests/platforms.sh runs it in a root file system of its own,
+# and provides the cross compiler.
 # shellcheck source=scripts/lib.sh disable=SC2154
 . "$(dirname "$0")/../scripts/lib.sh"
 
@@ -19,7 +20,7 @@ excluded=(
 )
 
 # The oracle is Redis for arm64, because long double and out-of-range conversions depend on the architecture.
-packages=(gcc-aarch64-linux-gnu pkgconf:arm64 qemu-user nodejs npm)
+packages=(pkgconf:arm64 libstdc++6:arm64 qemu-user)
 for package in "${build_packages[@]}" "${run_packages[@]}"; do
   if [[ $package == @(*-dev|redis-*) ]]; then packages+=("$package:arm64"); else packages+=("$package"); fi
 done

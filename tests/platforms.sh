@@ -3,18 +3,19 @@
 # usage: tests/platforms.sh [--build-only | --start-only] [PLATFORM...]    (as root; default: all)
 # --build-only builds the node, and --start-only also starts it once.
 # SLOTWIRE_PLATFORMS_DIR keeps the root file systems and their builds for the next run.
+# GCC and Node.js come from conda-forge (tests/lib/with_peer), because Debian's releases have older ones.
 # A platform whose packages cannot be downloaded is skipped. The exit status is 77 if all were skipped.
 # shellcheck source=scripts/lib.sh disable=SC2154
 . "$(dirname "$0")/../scripts/lib.sh"
 
-# Name: Debian suite, target architecture, native compiler (also its package), further options of meson setup.
+# Name: Debian suite, target architecture, native compiler, further options of meson setup.
 # scripts/test_builds.py lists those of the suite "platforms".
 declare -A platforms=(
   [debian13]='trixie amd64 gcc'
   [optimised]='trixie amd64 gcc -Dbuildtype=release -Dtests=disabled'
   [sid]='sid amd64 gcc'
-  [clang]='bookworm amd64 clang'
-  [arm64]='bookworm arm64 gcc'
+  [clang]='bookworm amd64 clang-22'
+  [arm64]='bookworm arm64 gcc -Dany_compiler=true' # GCC 16 is not packaged as a cross compiler
 )
 # The platform "optimised" is part of the full tier. Its node is built like an installed one, with LTO, and it runs these
 # tests instead of the quick tier. They exercise fibers, Lua and the functions that are replaced at link time.
@@ -23,7 +24,7 @@ optimised_tests=(symbols lab/pipelines lab/tls_clients conformance/resp3 conform
 # inside TREE COMMAND...: runs COMMAND in TREE's copy of the source, in mount and PID namespaces of its own, so
 # that no mount or process outlives it. It uses pivot_root, because the kernel refuses user namespaces after a chroot.
 inside() {
-  local settings=(PATH=/usr/sbin:/usr/bin:/sbin:/bin HOME=/root LC_ALL=C.UTF-8) name status=0
+  local settings=("PATH=$tools:/usr/sbin:/usr/bin:/sbin:/bin" HOME=/root LC_ALL=C.UTF-8) name status=0
   for name in http_proxy https_proxy no_proxy SLOTWIRE_SEED SLOTWIRE_LAB_TMPFS; do
     [ -z "${!name+set}" ] || settings+=("$name=${!name}")
   done
@@ -31,8 +32,9 @@ inside() {
   unshare --mount --propagation private --pid --kill-child bash -ec '
     mount --bind "$1" "$1" && cd "$1"
     mount -t proc proc proc && mount --rbind /sys sys && mount --rbind /dev dev && mount -t tmpfs run run
+    mkdir -p ".$2" && mount --bind -o ro "$2" ".$2"
     pivot_root . mnt && umount --lazy /mnt
-    exec env --ignore-environment --chdir=/slotwire "${@:2}"' inside "$1" "${settings[@]}" "${@:2}" &
+    exec env --ignore-environment --chdir=/slotwire "${@:3}"' inside "$1" "$SLOTWIRE_PEERS" "${settings[@]}" "${@:2}" &
   running=$! # in the background, so that a signal interrupts the wait
   wait "$running" || status=$?
   running=
@@ -59,6 +61,18 @@ tree_update() {
     { [ -z "${NODE_EXTRA_CA_CERTS:-}" ] || install -D -m 644 "$NODE_EXTRA_CA_CERTS" "$1/extra-ca.crt"; }
 }
 
+# tools_install NAME: sets tools to the directories of the platform's compilers and Node.js, as a part of PATH.
+tools_install() {
+  local peers=(gcc-16 node-26) peer path
+  [ "$1" != arm64 ] || peers+=(gcc-arm64-15)
+  tools=''
+  for peer in "${peers[@]}"; do
+    "$root/tests/lib/with_peer" "$peer" true || return
+    path=$("$root/tests/lib/with_peer" "$peer" printenv PATH)
+    tools+=${tools:+:}${path%%:*}
+  done
+}
+
 # platform_test NAME
 platform_test() {
   local tree=$work/$1 suite architecture compiler options
@@ -76,7 +90,8 @@ platform_test() {
   fi
   # shellcheck disable=SC2016
   "${run[@]}" bash -ec '. scripts/lib.sh
-    need_packages "$CC" "${build_packages[@]}" "${run_packages[@]}" openssl
+    [ "$CC" = gcc ] || need_packages "$CC"
+    need_packages "${build_packages[@]}" "${run_packages[@]}" openssl
     build_targets=(main/slotwire)
     [ -z "$0" ] || build_node "${test_build[@]}"' "$only" < /dev/null || return 1
   [ "$only" != --start-only ] || "${run[@]}" bash -ec 'scripts/lab up 1; scripts/lab down' < /dev/null || return 1
@@ -103,6 +118,8 @@ for name in "${names[@]}"; do
 done
 [ "$(id -u)" = 0 ] || die "root is required"
 need_packages debootstrap
+SLOTWIRE_PEERS=$(realpath -m "${SLOTWIRE_PEERS:-$build_dir/peers}")
+export SLOTWIRE_PEERS
 
 if [ -n "${SLOTWIRE_PLATFORMS_DIR:-}" ]; then
   work=$(realpath -m "$SLOTWIRE_PLATFORMS_DIR")
@@ -117,6 +134,7 @@ trap '[ -z "$running" ] || kill -KILL "$running"; exit 130' INT TERM
 passed=0 failed=0 skipped=0
 for name in "${names[@]}"; do
   say "== platform $name: ${platforms[$name]} =="
+  tools_install "$name" || exit
   if platform_test "$name"; then
     say "ok   $name"
     passed=$((passed + 1))

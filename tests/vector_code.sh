@@ -7,14 +7,23 @@
 . "$(dirname "$0")/../scripts/lib.sh"
 cd "$root" || exit
 
+# The cross compiler of Debian 12 does not implement C23, so an x86-64 machine uses conda-forge's.
 if [ "$(uname -m)" = aarch64 ]; then
   declare -A compiler=([amd64]=x86_64-linux-gnu-gcc [arm64]=gcc)
-  cross=(gcc-x86-64-linux-gnu libc6-dev-amd64-cross)
+  need_packages libc6-dev libxxhash-dev gcc-x86-64-linux-gnu libc6-dev-amd64-cross
+  cross_headers=/usr/x86_64-linux-gnu/include
 else
-  declare -A compiler=([amd64]=gcc [arm64]=aarch64-linux-gnu-gcc)
-  cross=(gcc-aarch64-linux-gnu libc6-dev-arm64-cross)
+  declare -A compiler=([amd64]=gcc)
+  need_packages libc6-dev libxxhash-dev libc6-dev-arm64-cross
+  cross_headers=/usr/aarch64-linux-gnu/include
+  status=0
+  cross=$(tests/lib/with_peer gcc-arm64-15 sh -c 'command -v aarch64-linux-gnu-gcc') || status=$?
+  case $status in
+    0) compiler[arm64]=$cross ;;
+    77) say "skipped: arm64, which $cross" ;;
+    *) die "$cross" ;;
+  esac
 fi
-need_packages gcc libc6-dev libxxhash-dev "${cross[@]}"
 
 sources=(common controlplane dataplane drivers main)
 mapfile -t includes < <(find "${sources[@]}" -type d -printf '-iquote%p\n')
@@ -29,7 +38,8 @@ fi
 compile() {
   local options=("-march=$2" "${@:3}")
   [ "$2" != x86-64-v3 ] || options+=(-mpclmul) # as in meson.build
-  CCACHE_DISABLE=1 "${compiler[$1]}" -std=gnu11 -D_GNU_SOURCE -Og "${options[@]}" "${includes[@]}" \
+  [ "${compiler[$1]}" = gcc ] || options+=(-isystem "$cross_headers")
+  CCACHE_DISABLE=1 "${compiler[$1]}" -std=gnu23 -D_GNU_SOURCE -Og "${options[@]}" "${includes[@]}" \
     -idirafter /usr/include -Werror=vector-operation-performance -S -o /dev/null -x c -
 }
 

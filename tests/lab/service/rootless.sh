@@ -30,7 +30,7 @@ echo 'lab/accounts  needs other users' > tests/needs_root.txt
 stub() { printf '#!/bin/sh\n%s\n' "$2" > "bin/$1"; chmod 755 "bin/$1"; }
 stub sudo 'echo "sudo $*"; exit 1'
 stub dpkg-query 'echo ii'
-stub node true
+stub node 'echo v26.0.0'
 stub npm true
 # The scripts then use dpkg-query on any distribution.
 echo 'uses_apt() { true; }' >> scripts/packages.sh
