@@ -1,7 +1,6 @@
 /* The release, and the commit that the program was built from. Only the node's executable contains
  * the commit (main/commit.h), so that a new commit relinks no library and no test. */
 #pragma once
-#include <stdbool.h>
 
 #define SLOTWIRE_VERSION "0.6.0" /* the test main/version compares it with meson.build */
 

@@ -1,6 +1,5 @@
 /* The CPU and memory limits of the process's cgroup and its ancestors, for cgroup v2 and v1. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 
 struct cgroup_limits {

@@ -2,7 +2,6 @@
  * A claim is a shared lock on one byte of a file that all nodes can open. The kernel releases it
  * when the descriptor is closed, also by a crash. */
 #pragma once
-#include <stdbool.h>
 
 /* Opens the host's file. Returns -1 on failure; all CPUs then appear to be free. */
 int cpu_claims_open(void);

@@ -1,7 +1,6 @@
 /* Decides when and how the guard reopens a dead node's port through a relay (port_relay.h), and
  * logs the outcome. Guard process. */
 #pragma once
-#include <stdbool.h>
 #include "port_relay.h"
 
 /* Longest time for which the guard may sleep without looking for a successor. */

@@ -3,7 +3,6 @@
  * Handlers read the lcores' counters and the published state directly and send no mail, so they
  * also work while an lcore is stalled. To add a page, add a row to the table in http_routes.c. */
 #pragma once
-#include <stdbool.h>
 #include "http_router.h"
 #include "text.h"
 

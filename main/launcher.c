@@ -4,7 +4,6 @@
  *
  * SLOTWIRE_CPU=LEVEL overrides the choice. */
 #include <limits.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

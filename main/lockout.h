@@ -2,7 +2,6 @@
  * no password, and a gateway is configured. Without a gateway, clients outside the node's subnets
  * cannot reach it anyway. dataplane/lcore/protected_mode.c does the actual rejection. */
 #pragma once
-#include <stdbool.h>
 #include "config.h"
 
 /* The line for the log and for --test-config, with the remedy. */

@@ -2,7 +2,6 @@
  * floating-ip-follows-primary, it has them only while it serves as the primary of a shard. */
 #pragma once
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include "mailbox.h"
 

@@ -12,7 +12,7 @@
 #include "port_spec.h"
 #include "reset_guard.h"
 
-_Static_assert(AUTOCONF_ROUTES_MAX == DHCP_ROUTES_MAX, "the stack holds every route of a lease");
+static_assert(AUTOCONF_ROUTES_MAX == DHCP_ROUTES_MAX, "the stack holds every route of a lease");
 
 struct machine_autoconf {
     struct dhcp_client dhcp;

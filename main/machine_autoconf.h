@@ -2,7 +2,6 @@
  * events, sends their packets through lcore 0, and applies their results to the lcores, the guard
  * and the configuration. Control thread, except where noted. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 

@@ -1,7 +1,6 @@
 /* What replaces EAL with `nic kernel` (ADR 38): the lcores are ordinary threads, and the node needs
  * no capability, hugepage or device. Control thread. */
 #pragma once
-#include <stdbool.h>
 #include <stdio.h>
 #include "machine.h"
 

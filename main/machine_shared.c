@@ -12,7 +12,7 @@
 #include "port_privileges.h"
 #include "shared_interface.h"
 
-_Static_assert(XDP_LISTENERS_MAX >= LOCAL_SERVICES * BIND_ADDRESSES_MAX, "all kernel listeners");
+static_assert(XDP_LISTENERS_MAX >= LOCAL_SERVICES * BIND_ADDRESSES_MAX, "all kernel listeners");
 
 /* How long a node may load its data before it attaches the program. */
 #define ATTACH_DELAY_US 500000

@@ -2,7 +2,6 @@
  * file is in `dir` and exists only until the next node starts and resets those connections. Another
  * program's file of that name is neither deleted nor overwritten. */
 #pragma once
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include "tcp_orphan.h"

@@ -399,7 +399,7 @@ static void shared_resets_send(struct response *r)
     }
 }
 
-static _Noreturn void guard_run(void)
+[[noreturn]] static void guard_run(void)
 {
     const bool reopens = port_relay_is_needed(&guard.options.port);
     sigset_t all;

@@ -2,7 +2,6 @@
  * configuration does not fit. Control thread. */
 #pragma once
 #include <sched.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Claims the CPUs for a valid `lcores` directive until the process exits, and returns the value to

@@ -2,7 +2,6 @@
  * NOTIFY_SOCKET (sd_notify(3)). Called by the main thread and, before the lcores run, by the thread
  * of start_guard.h. */
 #pragma once
-#include <stdbool.h>
 
 /* supervisor_begin() takes a SUPERVISED_* mode of config.h. It returns true if a supervisor expects
  * notifications, in which case the process must stay in the foreground. Otherwise the other

@@ -8,7 +8,7 @@
 #define STACK_BYTES (8u << 20)
 #define START_NS UINT64_C(1000000000) /* the node takes a time of 0 for "never" */
 
-_Thread_local struct core *core_self;
+thread_local struct core *core_self;
 
 static struct core cores[CORES_MAX];
 static unsigned count;

@@ -17,7 +17,7 @@ struct core {
 };
 
 /* NULL in a thread that is not simulated. */
-extern _Thread_local struct core *core_self;
+extern thread_local struct core *core_self;
 
 /* Makes the calling thread core 0, and starts virtual time. */
 void cores_begin(void);

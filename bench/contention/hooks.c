@@ -3,7 +3,6 @@
 #pragma GCC diagnostic ignored "-Wmissing-prototypes"
 #include <errno.h>
 #include <pthread.h>
-#include <stdbool.h>
 #include <string.h>
 #include <sys/syscall.h>
 #include <time.h>
@@ -211,7 +210,7 @@ long __wrap_syscall(long number, long a, long b, long c, long d, long e, long f)
 
 ssize_t __wrap_getrandom(void *to, size_t bytes, unsigned flags)
 {
-    static _Thread_local uint64_t calls;
+    static thread_local uint64_t calls;
     struct rng rng;
     rng_seed(&rng, ++calls + (core_self != NULL ? core_self->bit : 0));
     for (size_t i = 0; i < bytes; i++)

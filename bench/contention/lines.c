@@ -1,5 +1,4 @@
 #include "lines.h"
-#include <stdbool.h>
 #include <stdio.h>
 #include <sys/mman.h>
 #include "check.h"

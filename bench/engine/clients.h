@@ -4,7 +4,6 @@
  *
  * Owner: one lcore. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 #include "requests.h"
 

@@ -19,7 +19,7 @@
 #define FLAG_PSH 8
 #define FLAG_ACK 16
 
-_Static_assert(HEADER_BYTES == CLIENTS_HEADER_BYTES, "header size mismatch");
+static_assert(HEADER_BYTES == CLIENTS_HEADER_BYTES, "header size mismatch");
 
 static inline void ready_push(struct clients *c, uint32_t number)
 {

@@ -3,7 +3,6 @@
  * memory reclamation therefore behave the same in every run, although callgrind is about 50 times
  * slower. */
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdlib.h>
 #include "check.h"
 #include "clock.h"

@@ -35,7 +35,7 @@ static bool fail(const char *why)
     return false;
 }
 
-static _Noreturn void die(const char *why)
+[[noreturn]] static void die(const char *why)
 {
     fail(why);
     exit(EXIT_FAILURE);

@@ -22,9 +22,9 @@ struct engine_node {
     struct engine_port *ports[EAL_LCORES_MAX];
     struct workload_options workloads[EAL_LCORES_MAX];
     struct keyspace *keyspace;
-    _Alignas(CACHE_LINE) struct flow_steering steering;
-    _Alignas(CACHE_LINE) struct node node;
-    _Alignas(CACHE_LINE) struct cluster_shared cluster;
+    alignas(CACHE_LINE) struct flow_steering steering;
+    alignas(CACHE_LINE) struct node node;
+    alignas(CACHE_LINE) struct cluster_shared cluster;
     struct mailbox control;
 };
 

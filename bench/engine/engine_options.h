@@ -1,6 +1,5 @@
 /* Command-line options of engine-bench. */
 #pragma once
-#include <stdbool.h>
 #include "request_kinds.h"
 #include "workload.h"
 

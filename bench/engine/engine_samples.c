@@ -266,7 +266,7 @@ bool engine_samples_init(struct engine_samples *p, const struct engine_options *
 {
     p->options = options;
     p->lcores =
-        aligned_alloc(_Alignof(struct engine_lcore), options->lcores * sizeof(struct engine_lcore));
+        aligned_alloc(alignof(struct engine_lcore), options->lcores * sizeof(struct engine_lcore));
     if (p->lcores == NULL)
         return false;
     for (unsigned i = 0; i < options->lcores; i++)

@@ -1,7 +1,7 @@
 #include "engine_stages.h"
 #include "metrics.h"
 
-_Thread_local struct engine_batch_cycles engine_batch_cycles;
+thread_local struct engine_batch_cycles engine_batch_cycles;
 
 const char *engine_stage_name(unsigned stage)
 {

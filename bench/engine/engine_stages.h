@@ -15,7 +15,7 @@ struct engine_batch_cycles {
     uint64_t last, cycles[ENGINE_BATCH_STAGES];
 };
 
-extern _Thread_local struct engine_batch_cycles engine_batch_cycles;
+extern thread_local struct engine_batch_cycles engine_batch_cycles;
 
 /* Called by lcore/batch.c at the end of each stage. */
 #define BATCH_STAGE(stage)                                                         \

@@ -5,7 +5,6 @@
  *
  * Owner: the lcore that polls the port. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 #include "clients.h"
 

@@ -43,7 +43,7 @@ static void writer_pause(void)
         ;
 }
 
-static _Noreturn void die(const char *why)
+[[noreturn]] static void die(const char *why)
 {
     fprintf(stderr, "engine-bench: cannot write an AOF in the directory of --aof: %s\n", why);
     exit(EXIT_FAILURE);

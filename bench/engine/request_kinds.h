@@ -1,7 +1,6 @@
 /* The request kinds that a benchmark's options select: every combination of mix, key distribution
  * and pipeline depth. The mix varies fastest, then the distribution. */
 #pragma once
-#include <stdbool.h>
 #include "requests.h"
 
 #define REQUEST_MIXES_MAX 8

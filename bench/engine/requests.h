@@ -1,7 +1,6 @@
 /* Benchmark requests: fixed-length templates in which only the key's letters vary, packed several
  * to a segment. No I/O; one owning thread. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 #include <string.h>
 #include "check.h"

@@ -261,7 +261,7 @@ static void bench_bursts(struct bench *b)
 
 /* Lines of memory, in one random circle. */
 struct line {
-    _Alignas(CACHE_LINE) uint32_t next;
+    alignas(CACHE_LINE) uint32_t next;
 };
 struct lines {
     struct line *line;

@@ -2,7 +2,6 @@
  * kernel's own accounting samples only once per tick, which is too coarse for a run of a second.
  * Owner: one thread. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <sys/types.h>

@@ -4,7 +4,6 @@
  *
  * No I/O and no clock. Owner: one thread. */
 #pragma once
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -8,7 +8,6 @@
  * orders nothing. */
 #pragma once
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include "bus_codec.h"

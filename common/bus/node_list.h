@@ -1,6 +1,5 @@
 /* Parses the reply to CLUSTER NODES, as slotwire, Redis and Valkey write it. Pure. */
 #pragma once
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include "keyhash.h"

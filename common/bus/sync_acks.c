@@ -95,7 +95,7 @@ static bool policy_names(const struct sync_policy *policy, uint64_t incarnation)
     return false;
 }
 
-_Static_assert(SYNC_ACKS_MAX > SYNC_REPLICAS_MAX, "entry_take() always finds an entry");
+static_assert(SYNC_ACKS_MAX > SYNC_REPLICAS_MAX, "entry_take() always finds an entry");
 
 static struct sync_acks_entry *entry_take(struct sync_acks *t, const struct sync_policy *policy)
 {

@@ -8,7 +8,6 @@
  * it again, all with acquire, so a reader that saw a changed field sees a changed sequence. */
 #pragma once
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include "sync_gate.h"
 

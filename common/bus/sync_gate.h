@@ -6,7 +6,6 @@
  * acknowledged what the reply depends on, and the lease is valid. A replica is named by its
  * incarnation: a random number, never 0, that changes whenever it may have lost data. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 
 #define SYNC_REPLICAS_MAX 7 /* in the in-sync set, without the primary */

@@ -4,7 +4,6 @@
  * Pure. A node builds the map from its node table, and "slotwire cluster" from replies or from a
  * plan. Analysing one domain takes time linear in the number of nodes. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 
 #define DOMAIN_NONE UINT32_MAX /* no node, or no domain */

@@ -4,7 +4,6 @@
  * between two calls, so a command that needs one answer in several places must ask only once. */
 #pragma once
 #include <stdatomic.h>
-#include <stdbool.h>
 
 enum compat_level { COMPAT_LEVEL_7_0, COMPAT_LEVEL_7_4 };
 

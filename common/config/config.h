@@ -3,7 +3,6 @@
  * The table of directives is options.def. */
 #pragma once
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include "slice.h"
 

@@ -9,7 +9,6 @@
  * All directives are immutable, so any thread may parse them. A zeroed struct networks describes a
  * node that uses none of them. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 #include "ip_addr.h"
 #include "stream.h"

@@ -1,6 +1,5 @@
 /* The classes of keyspace events, as notify-keyspace-events names them by letters. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 #include "slice.h"
 

@@ -5,7 +5,6 @@
  * scalar code (tests/vector_code.sh). Loads and stores need no alignment. A vector consists of one
  * or two lanes of 16 bytes. */
 #pragma once
-#include <stdbool.h>
 #include "byte_mask.h"
 
 #define VECTOR_LANES (BYTE_BLOCK / 16)

@@ -3,7 +3,6 @@
  * Code for one architecture belongs in this directory. Both architectures are little-endian and
  * allow unaligned accesses, and the rest of the tree relies on that. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Pauses briefly in a spin loop. On arm64, `yield` is a no-op on cores without SMT. */

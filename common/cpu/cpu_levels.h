@@ -1,7 +1,6 @@
 /* The CPU levels for which a portable package contains a build. The name of a level is its value of
  * -march. This header compiles for any CPU of the architecture. */
 #pragma once
-#include <stdbool.h>
 
 #define CPU_LEVELS 2
 
@@ -15,7 +14,7 @@ struct cpu_level {
 #define CPU_DEBIAN_NAME "amd64"
 #define CPU_MINIMUM "SSE4.2 and POPCNT (x86-64-v2: Intel since 2008, AMD since 2011)"
 
-#ifndef __clang__ /* clang 14 lacks these level names; the only caller, the launcher, needs gcc */
+#ifndef __clang__ /* the only caller, the launcher, is built only with gcc */
 /* Fills in the levels, best first. The last is the minimum that Debian's build of DPDK requires. */
 static inline void cpu_levels_get(struct cpu_level levels[CPU_LEVELS])
 {

@@ -53,7 +53,7 @@ static void each_combination_of_words_matches(void **state)
 static void a_cold_copy_equals_memcpy_at_each_alignment(void **state)
 {
     enum { LINE = 64, LEN_MAX = 3 * LINE + 1, SIZE = LEN_MAX + 2 * LINE };
-    _Alignas(LINE) uint8_t from[SIZE], to[SIZE + LINE * LINE], expected[SIZE];
+    alignas(LINE) uint8_t from[SIZE], to[SIZE + LINE * LINE], expected[SIZE];
     for (size_t i = 0; i < SIZE; i++)
         from[i] = (uint8_t)(i % 251 + 1);
     for (size_t offset = 0; offset < LINE; offset++) {
@@ -105,7 +105,7 @@ static void registers_survive_a_stack_switch(void **state)
 #ifdef SW_SANITIZE
     skip(); /* the sanitizers must be notified of each switch, as fiber.c does */
 #endif
-    static _Alignas(16) uint8_t stack[1 << 16];
+    static alignas(16) uint8_t stack[1 << 16];
     double inner = 0;
     stack_call(&inner, &outside, stack + sizeof(stack), entry);
     double outer = churn(7, &outside, &inside);

@@ -3,7 +3,6 @@
  * A vector has a low and a high 64-bit half, and supports the operator ^. Loads need no alignment.
  * VEC128_CLMUL is defined if the target has carry-less multiplication (PCLMUL or PMULL). */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 
 #ifdef __x86_64__

@@ -2,7 +2,6 @@
  * may list its arguments, but the list is rarely complete. An argument is therefore rejected only
  * if its key occurs nowhere in the executable, so that no driver can read it. Pure. */
 #pragma once
-#include <stdbool.h>
 #include <stddef.h>
 #include "doctor_drivers.h"
 

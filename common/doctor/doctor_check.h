@@ -1,7 +1,6 @@
 /* Turns facts about a host into findings: problems that prevent a node from starting or from
  * reaching line rate, each with a remedy. Pure: uses only its arguments, no files and no clock. */
 #pragma once
-#include <stdbool.h>
 #include <stddef.h>
 #include "doctor_device.h"
 #include "doctor_machine.h"

@@ -1,6 +1,5 @@
 /* CPU sets in the kernel's list format: "0-3,8". Pure. */
 #pragma once
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -1,6 +1,5 @@
 /* Collects facts about one network device, or about all network devices of the host. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 #include "doctor_drivers.h"
 #include "doctor_files.h"

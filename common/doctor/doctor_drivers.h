@@ -4,7 +4,6 @@
  *   65535, 65535]]}
  * No table here has to be kept in sync with the linked drivers. Read-only. */
 #pragma once
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include "doctor_files.h"

@@ -1,7 +1,6 @@
 /* Reads host information from /sys, /proc and /lib/firmware. All paths are resolved under a root
  * directory, so that tests can supply a fake host. Read-only; any thread. */
 #pragma once
-#include <stdbool.h>
 #include <stddef.h>
 
 /* The ethtool data of a kernel interface. A value of 0 means unknown. */

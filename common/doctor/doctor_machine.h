@@ -1,7 +1,6 @@
 /* Collects facts about the host as a whole from its files. Values that cannot be read are reported
  * as unknown, never guessed. */
 #pragma once
-#include <stdbool.h>
 #include <stddef.h>
 #include "doctor_cpus.h"
 #include "doctor_files.h"

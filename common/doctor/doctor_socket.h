@@ -1,7 +1,6 @@
 /* Checks whether the node can create, or connect to, the Unix socket of a vhost, virtio-user or
  * memif port. Any thread. */
 #pragma once
-#include <stdbool.h>
 #include "doctor_files.h"
 
 struct doctor_findings;

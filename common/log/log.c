@@ -34,7 +34,7 @@ static struct {
 } log_state = {.fd = STDOUT_FILENO, .poll_first = true, .level = LOG_LEVEL_NOTICE};
 
 static struct log_ring log_lines;
-static _Thread_local bool is_pumping_thread;
+static thread_local bool is_pumping_thread;
 
 static void log_count_dropped(void)
 {

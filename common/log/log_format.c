@@ -5,7 +5,7 @@
 
 #define TIME_SIZE 64
 #define HEAD_SIZE 160
-_Static_assert(LOG_LINE_SIZE <= 4096, "PIPE_BUF");
+static_assert(LOG_LINE_SIZE <= 4096, "PIPE_BUF");
 
 static const char month_names[][4] = {"Jan", "Feb", "Mar", "Apr", "May", "Jun",
                                       "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"};

@@ -3,7 +3,6 @@
  *
  * Pure. It uses no lock and no time zone function, so the crash report can call it. */
 #pragma once
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include "log.h"

@@ -8,7 +8,6 @@
  * control thread decrements *at_control with release after it has mailed the frames to the links'
  * lcores. A publisher that acquires 0 therefore posts its next message behind them. */
 #pragma once
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include "mailbox.h"

@@ -11,7 +11,6 @@
  * are relaxed. */
 #pragma once
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include "keyhash.h"
 #include "mailbox.h"

@@ -9,7 +9,6 @@
  * Each mail is one allocation, which its receiver frees with free(). An import reports at most one
  * ACK per second, and a bounded number of other messages. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 #include "keyhash.h"
 #include "mailbox.h"

@@ -9,7 +9,6 @@
  * Memory ordering: the control thread sets all fields before it posts `open`, and no thread changes
  * them afterwards. */
 #pragma once
-#include <stdbool.h>
 #include "mailbox.h"
 
 #define LOCAL_NAME_SIZE 108 /* sun_path */

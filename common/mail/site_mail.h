@@ -3,7 +3,6 @@
  *
  * Memory ordering: mail_post() and its receiver's acquire. */
 #pragma once
-#include <stdbool.h>
 #include "mailbox.h"
 
 #define SITE_FILE_SIZE 128

@@ -1,6 +1,5 @@
 /* Arrays that store only their count. The capacity is the next power of two. */
 #pragma once
-#include <stdbool.h>
 #include "reserve.h"
 
 /* Returns the array, which may be NULL while count is 0, with room for one more element. */

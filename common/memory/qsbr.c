@@ -14,20 +14,20 @@ struct qsbr_grace {
 };
 
 struct reader {
-    _Alignas(CACHE_LINE) _Atomic(uint64_t) seen; /* w: the reader, r: any; 0: offline */
+    alignas(CACHE_LINE) _Atomic(uint64_t) seen; /* w: the reader, r: any; 0: offline */
     _Atomic(bool) taken;
 };
 
 static struct reader readers[QSBR_READERS_MAX];
 static _Atomic(unsigned) readers_top; /* one above the highest ever taken */
 static struct reader nobody;          /* of threads that are not registered: no one looks at it */
-static _Thread_local struct reader *mine = &nobody;
+static thread_local struct reader *mine = &nobody;
 
 /* In a structure, so that no other variable shares their cache lines. */
 static struct {
-    _Alignas(CACHE_LINE) _Atomic(uint64_t) last; /* begun; read by all readers */
+    alignas(CACHE_LINE) _Atomic(uint64_t) last; /* begun; read by all readers */
     /* The result of the latest scan. w: any (release), r: any (acquire) */
-    _Alignas(CACHE_LINE) _Atomic(uint64_t) passed;
+    alignas(CACHE_LINE) _Atomic(uint64_t) passed;
 } numbers = {.last = 1};
 
 /* ThreadSanitizer does not know fences: there an atomic change of one word does the same. */

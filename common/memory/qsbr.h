@@ -18,7 +18,6 @@
  * barriers order the rest. ThreadSanitizer cannot see them (Debian builds it without compiler
  * atomics), so sanitizer builds say them again. */
 #pragma once
-#include <stdbool.h>
 
 /* Registered at one time, in a process. */
 #define QSBR_READERS_MAX 256

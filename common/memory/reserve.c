@@ -1,5 +1,6 @@
 #include "reserve.h"
 #include <stdarg.h>
+#include <stdckdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -93,7 +94,7 @@ void *reserve_calloc(size_t count, size_t size)
 {
     size_t bytes;
     void *memory = calloc(count, size);
-    if (memory || __builtin_mul_overflow(count, size, &bytes))
+    if (memory || ckd_mul(&bytes, count, size))
         return memory;
     memory = last_headroom_realloc(NULL, bytes);
     return memory ? memset(memory, 0, bytes) : NULL;

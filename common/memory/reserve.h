@@ -12,7 +12,6 @@
  * report: the mail that carries an answer, the state of a parked command. All results are released
  * with free(). Any thread. */
 #pragma once
-#include <stdbool.h>
 #include <stddef.h>
 
 #define RESERVE_DATA_HEADROOM ((size_t)32 << 20)

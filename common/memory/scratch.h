@@ -3,7 +3,6 @@
  *
  * Owner: one thread at a time. */
 #pragma once
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include "check.h"

@@ -3,7 +3,6 @@
  *
  * Owner: each lcore has its own struct host_net. No call waits for the kernel's RTNL lock. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 #include "ip_addr.h"
 

@@ -1,7 +1,6 @@
 /* TCP sockets of the kernel: creating them, naming their ends and setting their options. All are
  * non-blocking, close on exec, and have TCP_NODELAY. Any thread. */
 #pragma once
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include "ip_addr.h"

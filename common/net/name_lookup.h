@@ -5,7 +5,6 @@
  * thread that started it, which polls for the answer and is never blocked or woken. Bound: the
  * caller's max, which counts all lookups in flight, including abandoned ones. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 #include "slice.h"
 

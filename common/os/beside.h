@@ -4,7 +4,6 @@
 #pragma once
 #include <pthread.h>
 #include <sched.h>
-#include <stdbool.h>
 
 /* Starts a helper, which is detached if thread is NULL. Returns false on failure. Any thread. */
 bool beside_start(pthread_t *thread, void *(*run)(void *arg), void *arg);

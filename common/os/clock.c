@@ -1,6 +1,5 @@
 #include "clock.h"
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <time.h>
 #include "check.h"
 #include "log.h"
@@ -28,7 +27,7 @@ static _Atomic(bool) from_tsc; /* release: after ahead_us */
 static _Atomic(uint64_t) ahead_us;
 static _Atomic(bool) given_up;
 
-static _Alignas(CACHE_LINE) _Atomic(int64_t) wall_ms;
+static alignas(CACHE_LINE) _Atomic(int64_t) wall_ms;
 
 static uint64_t system_ns(clockid_t id)
 {
@@ -106,7 +105,7 @@ static void tsc_give_up(struct instant good)
 
 void clock_check(void)
 {
-    static _Thread_local struct instant last; /* at first: as calibrated */
+    static thread_local struct instant last; /* at first: as calibrated */
     bool first = last.ns == 0;
     if (!atomic_load_explicit(&from_tsc, memory_order_relaxed))
         return;

@@ -2,7 +2,6 @@
  * creates a lost one again. Any thread that may block. */
 #pragma once
 #include <limits.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/stat.h>

@@ -2,7 +2,6 @@
  * because of its file system or because it is not readable, counts as synced. The functions return
  * false or -1, and set errno, on any other failure. */
 #pragma once
-#include <stdbool.h>
 
 /* Opens a directory, relative to at_fd, for dir_sync() and for calls such as openat(). */
 int dir_open(int at_fd, const char *path);

@@ -11,7 +11,6 @@
  * Any thread that may block. Each name is relative to dir_fd, which may be AT_FDCWD. */
 #pragma once
 #include <limits.h>
-#include <stdbool.h>
 
 #define OUTDATED_FILE_ERROR_SIZE 512
 

@@ -7,7 +7,6 @@
  *         if (!startup_retry_wait(&waited_ms))
  *             refuse; */
 #pragma once
-#include <stdbool.h>
 
 #define STARTUP_RETRY_MS 5000
 

@@ -7,7 +7,6 @@
  * for fchdir(), so a disk that hangs does not block the control thread. A second one, which is
  * taken first, serialises the checks. The published values are relaxed atomics. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 #include "dir_restore.h"
 

@@ -4,7 +4,6 @@
  * therefore combines the type byte with the vendor, and support is decided per type, not per
  * version. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 
 #define RDB_VERSION_WRITTEN 10 /* readable by Redis 7.0 */

@@ -1,5 +1,4 @@
 #include "json_rules.h"
-#include <stdbool.h>
 #include <stddef.h>
 #include "json_strict.h"
 

@@ -2,6 +2,7 @@
 #include <endian.h>
 #include <errno.h>
 #include <math.h>
+#include <stdckdint.h>
 #include <stdlib.h>
 #include "charconv.h"
 #include "check.h"
@@ -43,8 +44,7 @@ bool parse_u64(struct slice s, uint64_t *out)
     } while (++at < safe);
     if (at < end) {
         digit = (uint64_t)*at - '0';
-        if (digit > 9 || __builtin_mul_overflow(value, (uint64_t)10, &value) ||
-            __builtin_add_overflow(value, digit, &value))
+        if (digit > 9 || ckd_mul(&value, value, (uint64_t)10) || ckd_add(&value, value, digit))
             return false;
     }
     *out = value;
@@ -83,7 +83,7 @@ static bool is_blank(uint8_t c)
  * of ten exactly, so one division rounds as strtold() does (Clinger, 1990). */
 static bool parse_short_decimal(struct slice s, long double *out)
 {
-    _Static_assert(LDBL_MANT_DIG >= 64, "a long double holds any uint64_t");
+    static_assert(LDBL_MANT_DIG >= 64, "a long double holds any uint64_t");
     bool negative = s.len > 0 && s.data[0] == '-', point = false;
     uint64_t digits = 0, scale = 1, count = 0;
     for (size_t i = negative; i < s.len; i++) {
@@ -235,7 +235,7 @@ static bool parse_hexadecimal(const uint8_t *at, const uint8_t *end, double *out
         return false;
     at += end - at > 1 && at[0] == '+' && at[1] != '-';
     if (!parse_i64(slice_from(at, (size_t)(end - at)), &exponent) ||
-        __builtin_add_overflow(exponent, shift, &exponent) || exponent != (int)exponent)
+        ckd_add(&exponent, exponent, shift) || exponent != (int)exponent)
         return false;
     double value = ldexp((double)bits, (int)exponent);
     if (value <= DBL_MIN || isinf(value))
@@ -297,9 +297,9 @@ bool parse_memory(struct slice s, uint64_t *out_bytes)
     size_t digits = 0;
     uint64_t value = 0;
     while (digits < s.len && s.data[digits] >= '0' && s.data[digits] <= '9') {
-        if (__builtin_mul_overflow(value, (uint64_t)10, &value))
+        if (ckd_mul(&value, value, (uint64_t)10))
             return false;
-        if (__builtin_add_overflow(value, (uint64_t)(s.data[digits] - '0'), &value))
+        if (ckd_add(&value, value, (uint64_t)(s.data[digits] - '0')))
             return false;
         digits++;
     }
@@ -308,7 +308,7 @@ bool parse_memory(struct slice s, uint64_t *out_bytes)
     struct slice unit = slice_from(s.data + digits, s.len - digits);
     for (size_t i = 0; i < count_of(units); i++) {
         if (slice_equal_word(unit, units[i].unit))
-            return !__builtin_mul_overflow(value, units[i].bytes, out_bytes);
+            return !ckd_mul(out_bytes, value, units[i].bytes);
     }
     return false;
 }

@@ -1,4 +1,5 @@
 #include <stdarg.h>
+#include <stdckdint.h>
 #include <stddef.h>
 #include <stdio.h>
 #include <stdint.h>
@@ -103,7 +104,7 @@ static void test_digit_counts(void **state)
                 assert_int_equal(format_u64(got, value), len);
                 assert_string_equal(got, expected);
             }
-        } while (!__builtin_mul_overflow(power, base, &power));
+        } while (!ckd_mul(&power, power, base));
     }
 }
 

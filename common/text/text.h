@@ -1,7 +1,6 @@
 /* A text that grows while it is written, for INFO and reports. Owner: one thread. All zero is
  * empty. */
 #pragma once
-#include <stdbool.h>
 #include <stddef.h>
 
 struct text {

@@ -1,6 +1,5 @@
 #include "text_format.h"
 #include <limits.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
 #include "bytes_copy.h"

@@ -90,7 +90,7 @@ static SSL_SESSION *session_new(SSL *ssl, uint64_t id)
 static int key_offer(SSL *ssl, const EVP_MD *digest, const unsigned char **bytes, size_t *len,
                      SSL_SESSION **session)
 {
-    static _Thread_local struct identity identity; /* OpenSSL copies it after the return */
+    static thread_local struct identity identity; /* OpenSSL copies it after the return */
     const struct tls_stream *s = BIO_get_data(SSL_get_rbio(ssl));
     identity = own;
     identity.use = s->secret_use;

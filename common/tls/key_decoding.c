@@ -2,7 +2,7 @@
 #include <openssl/crypto.h>
 #include <openssl/provider.h>
 
-static _Thread_local OSSL_LIB_CTX *usual; /* NULL: decoding is not suspended */
+static thread_local OSSL_LIB_CTX *usual; /* NULL: decoding is not suspended */
 
 void key_decoding_init(struct key_decoding *d)
 {

@@ -8,7 +8,6 @@
  * Any thread. */
 #pragma once
 #include <openssl/ssl.h>
-#include <stdbool.h>
 
 /* OpenSSL 3.3 adds these functions, and 3.4 deprecates their predecessors. */
 #if OPENSSL_VERSION_NUMBER < 0x30300000

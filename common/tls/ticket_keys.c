@@ -4,7 +4,7 @@
 #include <string.h>
 #include "passwords.h"
 
-_Static_assert(sizeof(struct ticket_key) == TICKET_ENTRY_BYTES, "an entry has no padding");
+static_assert(sizeof(struct ticket_key) == TICKET_ENTRY_BYTES, "an entry has no padding");
 
 void ticket_keys_age(struct ticket_keys *k, uint64_t seconds)
 {

@@ -9,7 +9,6 @@
  *
  * Pure: time and random bytes are arguments. tls_tickets.h adds the lock and OpenSSL. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 #include "slice.h"
 

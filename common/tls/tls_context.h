@@ -6,7 +6,6 @@
  * only then, except for tls-ca-cert-dir, where OpenSSL looks up CAs on demand. */
 #pragma once
 #include <openssl/types.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include "config.h"
 

@@ -1,6 +1,5 @@
 /* When the certificates of the published TLS contexts (tls_context.h) expire. Any thread. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 
 enum tls_certificate_kind {

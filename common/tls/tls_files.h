@@ -2,7 +2,6 @@
  * or NULL, and err is a message that starts with the directive at fault. */
 #pragma once
 #include <openssl/types.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include "config.h"
 

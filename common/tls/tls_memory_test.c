@@ -15,7 +15,7 @@
 
 static _Atomic(int) countdown; /* to the allocation that fails; 0: none will */
 static _Atomic(bool) openssl_too;
-static _Thread_local bool in_fixture; /* never set on the handshake threads */
+static thread_local bool in_fixture; /* never set on the handshake threads */
 
 static bool fails(void)
 {

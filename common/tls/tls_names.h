@@ -2,7 +2,6 @@
  * thread. */
 #pragma once
 #include <openssl/types.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include "slice.h"
 

@@ -6,7 +6,6 @@
  * Owner: any one thread at a time. */
 #pragma once
 #include <openssl/types.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -109,7 +109,7 @@ static bool collect(struct tls_stream *s)
 static bool update_take(struct tls_stream *s, const uint8_t *chunk, size_t len)
 {
     static const uint8_t begin[] = {KEY_UPDATE, 0, 0, 1};
-    _Static_assert(sizeof(s->header) == KEY_UPDATE_BYTES, "a KeyUpdate is reassembled in header");
+    static_assert(sizeof(s->header) == KEY_UPDATE_BYTES, "a KeyUpdate is reassembled in header");
     if (len == 0 || len > sizeof(s->header) - s->header_len)
         return refuse(s, TLS_ALERT_UNEXPECTED, "unexpected handshake message");
     memcpy(s->header + s->header_len, chunk, len);

@@ -22,7 +22,6 @@
  * logged. Renegotiation is refused. */
 #pragma once
 #include <openssl/ssl.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include "ip_addr.h"
 #include "mailbox.h"

@@ -8,7 +8,7 @@ struct password_hash password_hash_of(struct slice password)
 {
     struct password_hash hash;
     SHA256_CTX context;
-    _Static_assert(sizeof(hash.bytes) == SHA256_DIGEST_LENGTH, "a SHA-256 digest");
+    static_assert(sizeof(hash.bytes) == SHA256_DIGEST_LENGTH, "a SHA-256 digest");
     SHA256_Init(&context);
     SHA256_Update(&context, password.data, password.len);
     SHA256_Final(hash.bytes, &context);

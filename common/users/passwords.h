@@ -1,7 +1,6 @@
 /* Password hashes. Only the SHA-256 is stored; in ACL rules it is written as 64 lower-case
  * hexadecimal digits, as in Redis. Pure. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 #include "slice.h"
 

@@ -4,7 +4,6 @@
  * The first and last eight bytes of a key nearly always decide the match. They are loaded once and
  * compared with each pattern. Pure. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 #include "slice.h"
 

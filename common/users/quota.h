@@ -11,7 +11,6 @@
  * is acquire-release, which orders every use before the free. */
 #pragma once
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #define QUOTA_CREDIT_US 1000

@@ -8,7 +8,6 @@
  * of the rules outside parentheses. A command may run if a single selector allows the command, all
  * of its keys, channels and databases. The database rules are those of Valkey 9.1. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 #include "passwords.h"
 #include "pattern_shape.h"

@@ -8,7 +8,6 @@
  * they authenticate as another user. */
 #pragma once
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include "rules.h"
 

@@ -2,7 +2,6 @@
  * over the file and syncs the directory. A crash leaves either the old file or the new one. Blocks
  * on disk I/O. */
 #pragma once
-#include <stdbool.h>
 #include <stddef.h>
 
 /* An existing file keeps its permissions, and under root also its owner; a new one gets 0644.

@@ -5,7 +5,6 @@
  * start or the CONFIG SET. With a DPDK port they serve only local programs, and such a port is
  * retried and then logged. */
 #pragma once
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include "acceptor.h"

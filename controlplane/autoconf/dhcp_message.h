@@ -1,7 +1,6 @@
 /* The DHCP wire format (RFC 2131, with the options of RFC 2132, 3396 and 3442): writes a client's
  * messages and parses a server's replies. Pure. Addresses are in host byte order. */
 #pragma once
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -1,6 +1,5 @@
 /* Parses and validates IPv6 router advertisements (RFC 4861, 4.2 and 6.1.2). Pure. */
 #pragma once
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

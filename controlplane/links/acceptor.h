@@ -9,7 +9,6 @@
  *
  * The kernel resets a bus connection if the process dies, and only then (bus_port.h). */
 #pragma once
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include "local_mail.h"

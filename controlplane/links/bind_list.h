@@ -1,7 +1,6 @@
 /* The addresses on which the node listens through the kernel, from the bind directive. Control
  * thread. */
 #pragma once
-#include <stdbool.h>
 #include <stddef.h>
 
 #define BIND_ADDRESSES_MAX 16

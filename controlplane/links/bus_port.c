@@ -257,7 +257,7 @@ static void on_sent(struct bus_send *send, void *control_end)
 struct bus_port *bus_port_new(struct mailbox *control, const struct bus_port_user *user, void *arg)
 {
     struct bus_port *p;
-    MUST(p = aligned_alloc(_Alignof(struct bus_port), sizeof(*p)));
+    MUST(p = aligned_alloc(alignof(struct bus_port), sizeof(*p)));
     memset(p, 0, sizeof(*p));
     p->user = user;
     p->arg = arg;

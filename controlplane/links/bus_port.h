@@ -13,7 +13,6 @@
  * process therefore counts as dead if the peer resets our link and then refuses the next one. A
  * node that shuts down in order closes its links instead. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 #include "bus_mail.h"
 #include "cluster.h"

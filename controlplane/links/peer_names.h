@@ -5,7 +5,6 @@
  * Owner: the control thread. Bound: PEER_NAMES_MAX names; an unused one is dropped after a minute.
  */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 
 #define PEER_NAMES_MAX 8192

@@ -1,7 +1,6 @@
 /* The listening sockets of metrics-port in the kernel: on the addresses of metrics-bind, or else on
  * the loopback, or with `nic kernel` on the addresses of bind. Owner: the control thread. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 #include "acceptor.h"
 #include "bind_list.h"

@@ -3,7 +3,6 @@
  * The server answers one request per connection and reads no body, so header fields are checked for
  * their syntax only. */
 #pragma once
-#include <stdbool.h>
 #include "slice.h"
 
 #define HTTP_HEAD_MAX 8192 /* bytes of request line and header fields */

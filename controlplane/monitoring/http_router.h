@@ -1,7 +1,6 @@
 /* What the HTTP server serves: a table of routes, and the response to one request. Handlers run on
  * the control thread, so they must not block or wait for an lcore. */
 #pragma once
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include "http_request.h"

@@ -1,7 +1,6 @@
 /* Builds a page in Prometheus's text format 0.0.4. Samples may be added in any order; the page
  * groups them by metric, as the format requires. Owner: one thread. A zeroed page is empty. */
 #pragma once
-#include <stdbool.h>
 #include <stddef.h>
 #include "slice.h"
 #include "text.h"

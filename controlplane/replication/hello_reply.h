@@ -3,7 +3,6 @@
  *
  * Pure; it allocates nothing. A zeroed struct is ready. A reply may have HELLO_REPLY_MAX_BYTES. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 #include "json_rules.h"
 #include "resp_read.h"

@@ -1,6 +1,5 @@
 /* Creates and frees the per-module parts of a worker (session/worker.h) in dependency order. */
 #pragma once
-#include <stdbool.h>
 #include "worker.h"
 
 /* The worker's other fields must be set and commands_init() must have been called. Returns false

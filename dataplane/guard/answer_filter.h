@@ -3,7 +3,6 @@
  * its MAC address. The guard must neither reset that host's connections nor draw its traffic
  * away. The functions are pure. */
 #pragma once
-#include <stdbool.h>
 #include <stddef.h>
 #include "responder.h"
 

@@ -4,7 +4,6 @@
  * Connections to floating IPs (net/floating.h) are reset, but no other traffic to them is answered,
  * so as not to interfere with the node that takes the address over. */
 #pragma once
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include "ip_addr.h"

@@ -8,7 +8,7 @@
 #include "log.h"
 #include "reserve.h"
 
-_Static_assert(FLOATING_MAX == FLOATING_IP_MAX, "the configuration's bound is the network's");
+static_assert(FLOATING_MAX == FLOATING_IP_MAX, "the configuration's bound is the network's");
 
 /* Parses a floating-ip value that the configuration has validated. Returns the number of
  * addresses. */

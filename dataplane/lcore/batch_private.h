@@ -1,7 +1,6 @@
 /* Shared by batch.c, batch_parse.c and batch_hot.c: the state of a batch between parsing and
  * execution. Owner: the lcore. */
 #pragma once
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include "command_prefetch.h"

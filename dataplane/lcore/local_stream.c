@@ -457,7 +457,7 @@ static void on_set_congestion(struct stream *s, enum congestion_control algorith
 {
     static const char *const names[] = {
         [CONGESTION_CUBIC] = "cubic", [CONGESTION_NEWRENO] = "reno", [CONGESTION_BBR] = "bbr"};
-    static _Thread_local bool warned;
+    static thread_local bool warned;
     if (s->kind == STREAM_UNIX ||
         kernel_socket_congestion(local_of(s)->socket->fd, names[algorithm]) || warned)
         return;

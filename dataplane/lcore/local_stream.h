@@ -14,7 +14,6 @@
  * behind clients. A closed stream still sends its queue, until the peer has accepted nothing for
  * LOCAL_LINGER_US (nic kernel: 60 s). */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 #include "ip_addr.h"
 #include "local_mail.h"

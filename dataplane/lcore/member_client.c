@@ -3,8 +3,8 @@
 #include "tls_stream.h"
 
 /* A session has first_ops only until its first input, so later requests cost nothing extra. */
-static _Thread_local const struct stream_user_ops *session_ops;
-static _Thread_local struct stream_user_ops first_ops;
+static thread_local const struct stream_user_ops *session_ops;
+static thread_local struct stream_user_ops first_ops;
 
 static void encrypt_session(struct session *s)
 {

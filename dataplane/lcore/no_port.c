@@ -34,7 +34,7 @@ static void nothing(struct port_queue *q)
 
 struct port_queue *no_port_new(void)
 {
-    struct no_port *p = aligned_alloc(_Alignof(struct no_port), sizeof(*p));
+    struct no_port *p = aligned_alloc(alignof(struct no_port), sizeof(*p));
     int fd = eventfd(0, EFD_CLOEXEC); /* never readable */
     if (p == NULL || fd < 0) {
         free(p);

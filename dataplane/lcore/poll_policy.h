@@ -6,7 +6,6 @@
  *
  * Owner: the lcore. */
 #pragma once
-#include <stdbool.h>
 
 #define POLL_SHORT_SLEEPS 3
 #define POLL_SKIPS_MAX 63

@@ -2,7 +2,6 @@
  * with a loopback address. A node with a DPDK port also accepts its own subnets, the nodes of its
  * cluster, its primary and its replicas. Any lcore. */
 #pragma once
-#include <stdbool.h>
 #include "netif.h"
 #include "stream.h"
 #include "worker.h"

@@ -10,7 +10,6 @@
  *
  * Owner: the lcore. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 
 #define SLEEP_CREDIT_US UINT64_C(25000) /* so credit grows above 40 requests a second */

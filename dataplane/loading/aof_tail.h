@@ -8,7 +8,6 @@
  * An argument can contain any bytes, so a damaged length that points beyond the end of the file
  * looks like a crash. The truncated bytes are therefore kept (aof_kept.h). Pure. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 #include "slice.h"
 

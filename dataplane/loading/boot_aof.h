@@ -7,7 +7,6 @@
  * place of unsynced data (aof_tail.h). Both are truncated from the file, unless aof-load-truncated
  * is no. Any other error makes the node exit and leaves the files unchanged. Control thread. */
 #pragma once
-#include <stdbool.h>
 #include "aof.h"
 #include "boot_load.h"
 #include "primary_link.h"

@@ -6,7 +6,6 @@
  * last, so a restore that a crash has interrupted is completed by the next start, and a completed
  * one is never repeated. Control thread, before the lcores run. */
 #pragma once
-#include <stdbool.h>
 
 struct config;
 

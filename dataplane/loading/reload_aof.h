@@ -7,7 +7,6 @@
  *
  * Owner: the control thread. One reload runs at a time. */
 #pragma once
-#include <stdbool.h>
 #include "admin_mail.h"
 #include "boot_aof.h"
 #include "worker.h"

@@ -2,7 +2,6 @@
  * state machines of controlplane/autoconf, sends their packets, and applies their results to the
  * first network. Owner: the netif's lcore. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 #include "ip_addr.h"
 #include "token_bucket.h"

@@ -6,7 +6,7 @@
 #include "net_output.h"
 #include "net_wire.h"
 
-_Static_assert(CONFLICT_ADDRESSES_MAX >= NETIF_ADDRESSES_MAX + FLOATING_MAX, "one per address");
+static_assert(CONFLICT_ADDRESSES_MAX >= NETIF_ADDRESSES_MAX + FLOATING_MAX, "one per address");
 
 /* Starts each nonce. A kernel that shares the node's MAC address sends nonces too. */
 static const uint8_t nonce_prefix[8] = {'s', 'l', 'o', 't', 'w', 'i', 'r', 'e'};

@@ -19,7 +19,6 @@
  * Owner: the netif's lcore. Only lcore 0 receives ARP and neighbour discovery packets. */
 #pragma once
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include "ip_addr.h"
 #include "proxy_arp.h"

@@ -16,7 +16,6 @@
  * Owner: the netif's lcore. All lcores have the same list; only one of them sends announcements and
  * probes. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 #include "ip_addr.h"
 

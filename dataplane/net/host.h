@@ -4,7 +4,6 @@
  * Routes are queried on demand and cached, so that the kernel's rules and all its tables apply.
  * Owner: the netif's lcore. */
 #pragma once
-#include <stdbool.h>
 #include "host_net.h"
 
 struct netif;

@@ -6,7 +6,6 @@
  * congestion mark, in a single mbuf, whose TCP checksum the port has verified. Owner: the netif's
  * lcore. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 #include <string.h>
 #include <rte_mbuf.h>

@@ -3,7 +3,7 @@
 #include "conflict.h"
 #include "net_output.h"
 
-_Static_assert(PROXY_ARP_HELD_MAX >= NETWORKS_MAX + FLOATING_MAX, "one per address");
+static_assert(PROXY_ARP_HELD_MAX >= NETWORKS_MAX + FLOATING_MAX, "one per address");
 
 #define DECOY_STEP 167 /* odd, so 256 steps visit each value of the last byte */
 

@@ -9,7 +9,6 @@
  *
  * Owner: the netif's lcore. Only lcore 0 receives ARP packets. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 #include "ip_addr.h"
 

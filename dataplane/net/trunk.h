@@ -11,7 +11,6 @@
  * The functions on bytes are pure, and the guard uses them too. The others belong to the netif's
  * lcore. */
 #pragma once
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include "networks.h"

@@ -83,7 +83,7 @@ bool aof_error(struct aof *a, const char *what)
 
 const char *aof_refusal(const struct node *node, bool script)
 {
-    static _Thread_local char text[320];
+    static thread_local char text[320];
     int error = atomic_load_explicit(&node->persistence->aof->error, memory_order_relaxed);
     const char *start = !script ? "MISCONF Errors writing to the AOF file"
                                 : "MISCONF Redis is configured to persist data to AOF, but it's "

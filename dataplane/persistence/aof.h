@@ -72,9 +72,9 @@ struct aof_watch {
 
 /* See aof_commit.h for both. */
 struct aof_listeners {
-    _Alignas(CACHE_LINE) _Atomic(uint64_t) lcores; /* a bit for each that is to be woken */
-    _Atomic(const struct node *) node;             /* stored before a bit is set */
-    pthread_mutex_t lock;                          /* keeps those workers from being freed */
+    alignas(CACHE_LINE) _Atomic(uint64_t) lcores; /* a bit for each that is to be woken */
+    _Atomic(const struct node *) node;            /* stored before a bit is set */
+    pthread_mutex_t lock;                         /* keeps those workers from being freed */
 };
 
 /* Writes that were acknowledged while the hold was lifted; see aof_commit.h. */

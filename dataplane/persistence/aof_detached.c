@@ -7,8 +7,8 @@
 #include "rdb_save.h"
 #include "snapshot.h"
 
-_Static_assert(AOF_ERROR_SIZE == RDB_WRITER_ERROR_SIZE && AOF_NAME_SIZE == RDB_WRITER_NAME_SIZE,
-               "the writer's buffers are passed to aof_files.h");
+static_assert(AOF_ERROR_SIZE == RDB_WRITER_ERROR_SIZE && AOF_NAME_SIZE == RDB_WRITER_NAME_SIZE,
+              "the writer's buffers are passed to aof_files.h");
 
 static uint64_t saves_count(const struct node *node)
 {

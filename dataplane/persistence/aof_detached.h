@@ -8,7 +8,6 @@
  * Owner: the first lcore, except where stated. The files are opened, written and closed by the
  * thread of rdb_file_writer.h. The AOF's own thread never runs at the same time. */
 #pragma once
-#include <stdbool.h>
 #include "worker.h"
 
 /* Starts a requested rewrite if `may_start` is set, and aborts one when appendonly becomes yes. */

@@ -31,7 +31,7 @@
 #define COPY_BYTES ((size_t)64 << 20)
 #define MANIFEST_NAME_SIZE (AOF_NAME_SIZE + 32)
 
-_Static_assert(AOF_ERROR_SIZE >= OUTDATED_FILE_ERROR_SIZE, "error is passed on");
+static_assert(AOF_ERROR_SIZE >= OUTDATED_FILE_ERROR_SIZE, "error is passed on");
 
 /* ---- the manifest ---- */
 

@@ -6,7 +6,6 @@
  * while the AOF is on; one rewrite runs at a time; a new AOF thread starts only after the previous
  * one has exited. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 
 #define AOF_REWRITE_RETRY_US 60000000 /* after a failed rewrite, which leaves an extra file */

@@ -16,7 +16,7 @@
 #include "rdb_crc.h"
 #include "work_dir.h"
 
-_Static_assert(AOF_ERROR_SIZE >= DIR_RESTORE_ERROR_SIZE, "the buffer is passed to dir_restore()");
+static_assert(AOF_ERROR_SIZE >= DIR_RESTORE_ERROR_SIZE, "the buffer is passed to dir_restore()");
 
 /* The worst state among some files. */
 struct finding {

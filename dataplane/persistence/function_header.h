@@ -1,6 +1,5 @@
 /* Parser for the first line of a function library, e.g. "#!lua name=lib". */
 #pragma once
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include "slice.h"

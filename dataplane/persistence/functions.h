@@ -1,7 +1,6 @@
 /* The node's function libraries (rdb_load.h), stored as source code for replication and
  * persistence. Each lcore compiles the libraries that it runs (scripts/script_libraries.h). */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 #include "outbuf.h"
 #include "persistence_worker.h"

@@ -61,7 +61,7 @@ struct load {
     uint8_t kept_bytes[RDB_SPAN_RECORD_MAX];
 };
 
-_Static_assert(LOAD_BUFFER_BYTES >= 2 * RDB_SPAN_RECORD_MAX, "a read must make progress");
+static_assert(LOAD_BUFFER_BYTES >= 2 * RDB_SPAN_RECORD_MAX, "a read must make progress");
 
 /* ---- telling ---- */
 

@@ -14,7 +14,6 @@
  * Bound: a buffer of LOAD_BUFFER_BYTES per thread in addition to the data; nothing is allocated
  * ahead of what has arrived. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 #include "load_progress.h"
 #include "mailbox.h"

@@ -4,7 +4,6 @@
 #pragma once
 #include <pthread.h>
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include "rdb_write.h"
 #include "site_slots.h"

@@ -11,7 +11,6 @@
  * Owner: one thread at a time, that of the handle; load_thread.h has threads for this. */
 #pragma once
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include "function_header.h"
 #include "keyspace.h"

@@ -7,7 +7,6 @@
  * `failed` is stored with release. The rules and constants follow Redis 7.0.15. */
 #pragma once
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include "worker.h"
 

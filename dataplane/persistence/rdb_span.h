@@ -1,7 +1,6 @@
 /* Finds the ends of the key records in RDB data without decoding them, so that other threads can do
  * that. It checks only what it needs to stay inside the input. Pure. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 #include "slice.h"
 

@@ -1,7 +1,6 @@
 /* The scripts that belong to the data set, because synchronous replication has logged them. An RDB
  * file has an auxiliary field for each, which other servers ignore. */
 #pragma once
-#include <stdbool.h>
 #include "slice.h"
 
 #define SAVED_SCRIPT_AUX "slotwire-script"

@@ -10,7 +10,6 @@
 #pragma once
 #include <pthread.h>
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include "keyhash.h"
 #include "slice.h"

@@ -7,7 +7,6 @@
  * Owner: the lcore of the state. Both functions may raise a Lua memory error. */
 #pragma once
 #include <lua.h>
-#include <stdbool.h>
 #include <stddef.h>
 
 /* Does the collection work that is due after an allocation of allocated_bytes. May yield

@@ -1,6 +1,5 @@
 #include "function_env.h"
 #include <lauxlib.h>
-#include <stdbool.h>
 #include <string.h>
 #include "function_register.h"
 #include "redis_api.h"

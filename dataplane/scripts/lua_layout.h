@@ -7,7 +7,6 @@
  * A stack index must be positive and at most layout_top(). Owner: the thread of the state. */
 #pragma once
 #include <lua.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -64,7 +63,7 @@ struct layout_thread {
     struct layout_frame *frame;
 };
 
-_Noreturn void luaD_throw(lua_State *L, int error);
+[[noreturn]] void luaD_throw(lua_State *L, int error);
 void *luaM_realloc_(lua_State *L, void *old, size_t old_bytes, size_t bytes);
 void luaS_resize(lua_State *L, int size);
 void luaC_barrierback(lua_State *L, struct layout_table *table);

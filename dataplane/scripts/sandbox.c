@@ -9,7 +9,6 @@
 #include "lib_table.h"
 #include <lauxlib.h>
 #include <lualib.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include "protected_calls.h"
 

@@ -9,7 +9,6 @@
  * Owner: the lcore of the state. All functions may raise a Lua memory error. */
 #pragma once
 #include <lua.h>
-#include <stdbool.h>
 
 #define SANDBOX_READ_ONLY "Attempt to modify a readonly table"
 

@@ -2,7 +2,6 @@
  * Owner: the lcore of the run. */
 #pragma once
 #include <lua.h>
-#include <stdbool.h>
 
 struct script_run;
 

@@ -494,7 +494,7 @@ void script_libraries_inspect(struct function_library *first, bool brief)
 {
     first = next_new(first);
     struct inspector *inspector =
-        first ? aligned_alloc(_Alignof(struct inspector), sizeof(*inspector)) : NULL;
+        first ? aligned_alloc(alignof(struct inspector), sizeof(*inspector)) : NULL;
     if (!inspector)
         return;
     memset(inspector, 0, sizeof(*inspector));

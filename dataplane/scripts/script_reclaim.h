@@ -5,7 +5,6 @@
  *
  * Owner: the lcore. */
 #pragma once
-#include <stdbool.h>
 
 struct worker;
 

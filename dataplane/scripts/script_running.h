@@ -5,7 +5,6 @@
  * on the stack of its run, and only that run's lcore adds and removes it. */
 #pragma once
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include "worker.h"
 

@@ -5,7 +5,6 @@
  * limit_bytes; beyond that, a script fails with "not enough memory". */
 #pragma once
 #include <lua.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include "collector.h"

@@ -11,7 +11,6 @@
  * before its next lookup. A run that can yield holds its own reference. */
 #pragma once
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include "chain_table.h"
 #include "slice.h"

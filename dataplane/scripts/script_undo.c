@@ -122,8 +122,8 @@ static bool is_loggable(const struct call *c, enum obj_type type, const void *ob
 static bool log_fits(const struct call *c, size_t value_bytes)
 {
     enum { STEP_BYTES_PER_BYTE = 32, UNCHECKED_BYTES = 4 << 20, PROBE_LASTS_US = 10000 };
-    static _Thread_local size_t probed_bytes;
-    static _Thread_local uint64_t probed_until_us;
+    static thread_local size_t probed_bytes;
+    static thread_local uint64_t probed_until_us;
     size_t bytes = STEP_BYTES_PER_BYTE * value_bytes;
     if (bytes <= UNCHECKED_BYTES || (bytes <= probed_bytes && c->worker->now_us < probed_until_us))
         return true;

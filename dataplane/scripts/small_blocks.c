@@ -3,7 +3,7 @@
 #include <string.h>
 #include "reserve.h"
 
-_Static_assert(2 * SMALL_BYTES_MAX <= SMALL_SLAB_BYTES, "slab_class() needs a second block");
+static_assert(2 * SMALL_BYTES_MAX <= SMALL_SLAB_BYTES, "slab_class() needs a second block");
 
 static size_t slab_class(const struct small_slab *slab)
 {

@@ -7,7 +7,6 @@
  * Owner: the lcore of the state. Bound: one arena of SMALL_SLABS slabs, which is used from its
  * start. Further and larger blocks come from the heap. A zeroed struct uses only the heap. */
 #pragma once
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include "check.h"

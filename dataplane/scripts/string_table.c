@@ -11,7 +11,6 @@
  * Owner: the thread of the state. */
 #include <limits.h>
 #include <lua.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <string.h>
 #define XXH_INLINE_ALL
@@ -79,7 +78,7 @@ static uint32_t short_hash(const char *bytes, size_t len)
  * find() compares the bytes. len must be at least 8. */
 static uint32_t *hint_of(const char *bytes, size_t len)
 {
-    static _Thread_local uint32_t hints[1 << HINT_BITS];
+    static thread_local uint32_t hints[1 << HINT_BITS];
     const uint64_t mixer = UINT64_C(0x9e3779b97f4a7c15);
     uint64_t first, last;
     memcpy(&first, bytes, sizeof(first));

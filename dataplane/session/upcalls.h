@@ -4,7 +4,6 @@
  * upcalls_register() (commands/upcalls_register.h) sets all of them before the first lcore runs.
  * They are read-only afterwards. */
 #pragma once
-#include <stdbool.h>
 
 struct function_library;
 struct session;

@@ -6,7 +6,6 @@
  * back (HOLD_ALL). The caller must have an exclusive claim on the whole keyspace. That makes it the
  * only holder and ensures that writers and long readers have finished. */
 #pragma once
-#include <stdbool.h>
 #include "worker.h"
 
 /* Calls run (may be NULL) on each lcore, then visited(w, arg) on the caller's lcore. */

@@ -2,7 +2,6 @@
  * derives the pacing rate and cwnd from estimates of the bottleneck bandwidth and the minimum RTT;
  * loss alone does not reduce them. A pure step function from ACKs to cwnd and pacing rate. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 #include "tcp_rate.h"
 

@@ -5,7 +5,6 @@
  *
  * Owner: the engine's lcore. Bound: tcp_config.rx_memory_bytes, including the mbuf headers. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 
 struct rte_mbuf;

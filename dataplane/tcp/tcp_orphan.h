@@ -1,7 +1,6 @@
 /* Reads the connections of a dead process's TCP engine from its tcp_config.pool memory, so that the
  * peers can be reset. No thread or process may still be writing to that memory. */
 #pragma once
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include "ip_addr.h"

@@ -13,7 +13,6 @@
  *
  * A connection with the negotiated MSS has no state here, and the fast paths are not involved. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 
 struct tcp;

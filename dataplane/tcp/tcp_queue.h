@@ -2,7 +2,6 @@
  * connection flag ensures that each ID is queued at most once. The array is allocated for all
  * connections up front, so enqueueing cannot fail. Owner: one lcore. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 #include "check.h"
 

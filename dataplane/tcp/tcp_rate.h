@@ -4,7 +4,6 @@
  * Retransmissions count as delivered bytes but produce no sample. The ring exists only while data
  * is in flight. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 
 /* When the ring is full, the last burst is extended; samples become coarser but stay valid. */

@@ -1,7 +1,6 @@
 /* Formats the log line that summarizes retransmissions and their causes since the last report.
  * Pure. */
 #pragma once
-#include <stdbool.h>
 #include "tcp.h"
 
 #define TCP_REPORT_SIZE 512

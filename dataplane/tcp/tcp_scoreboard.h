@@ -9,7 +9,6 @@
  * Bound: at most TCP_PIECES_MAX ranges, and every operation is linear in their number. A SACK block
  * that would need more is ignored, so its data counts as not received. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 #include "tcp_cc.h"
 #include "tcp_limits.h"

@@ -8,7 +8,6 @@
  * Owner: the engine's lcore. Bound: one spill buffer of TCP_TSO_BYTES_MAX per engine, allocated on
  * first use. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 
 struct outbuf;

@@ -5,7 +5,6 @@
  * flag therefore changes the value after all reads of the last view. */
 #pragma once
 #include <stdatomic.h>
-#include <stdbool.h>
 #include "check.h"
 
 struct frozen_mark {

@@ -95,7 +95,7 @@ struct object_type {
 /* Defines a table from designated initializers, without a comma after the last one. It does not
  * compile unless it sets every member once. Each member of the struct takes one word. */
 #define OBJECT_TYPE(variable, ...)                                                  \
-    _Pragma("GCC diagnostic error \"-Woverride-init\"") _Static_assert(             \
+    _Pragma("GCC diagnostic error \"-Woverride-init\"") static_assert(              \
         ARGUMENT_COUNT(__VA_ARGS__) == sizeof(struct object_type) / sizeof(void *), \
         "a value type must set every member of struct object_type");                \
     const struct object_type variable = {                                           \

@@ -1,7 +1,7 @@
 #include "undo_log.h"
 #include <string.h>
 
-_Thread_local struct undo_log *undo_logs;
+thread_local struct undo_log *undo_logs;
 
 void undo_log_watch(struct undo_log *l, void *object)
 {

@@ -9,7 +9,6 @@
  * Owner: one thread, which also owns the watched value. Steps are allocated from scratch memory
  * (common/memory/scratch.h), which the owner of the log frees as a whole. */
 #pragma once
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include "check.h"
@@ -36,7 +35,7 @@ struct undo_log {
     struct scratch *scratch;
 };
 
-extern _Thread_local struct undo_log *undo_logs;
+extern thread_local struct undo_log *undo_logs;
 
 /* Returns true if this thread watches any value. */
 static inline bool undo_logs_any(void)

@@ -18,7 +18,7 @@ static struct record {
     bool valid;    /* its release store publishes the first `link` */
 } records[RTE_MAX_ETHPORTS];
 
-_Static_assert(sizeof(struct rte_eth_link) == sizeof(uint64_t), "a link is stored atomically");
+static_assert(sizeof(struct rte_eth_link) == sizeof(uint64_t), "a link is stored atomically");
 
 int __wrap_rte_eth_link_get_nowait(uint16_t port_id, struct rte_eth_link *link)
 {

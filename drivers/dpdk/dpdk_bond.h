@@ -5,7 +5,6 @@
  *
  * The thread that opens, polls or closes the port. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 #include <rte_eth_bond.h>
 #include <rte_eth_bond_8023ad.h>

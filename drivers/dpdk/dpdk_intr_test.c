@@ -7,7 +7,6 @@
 #include <cmocka.h>
 #include <errno.h>
 #include <semaphore.h>
-#include <stdbool.h>
 #include <sys/eventfd.h>
 #include <unistd.h>
 #include <rte_alarm.h>

@@ -2,7 +2,6 @@
  * even on machines without such a NIC. libibverbs then opens an InfiniBand netlink socket, which
  * makes the kernel load modules. These wrappers skip the calls unless the machine has InfiniBand
  * support loaded. The linker substitutes them for libibverbs' functions (--wrap). */
-#include <stdbool.h>
 #include <unistd.h>
 #include <infiniband/verbs.h>
 

@@ -1,7 +1,6 @@
 /* What EAL is told: facts about the machine (eal_machine.c), and pure functions from them and the
  * options to arguments (eal_args.c). */
 #pragma once
-#include <stdbool.h>
 #include <stddef.h>
 #include "doctor_machine.h"
 #include "eal.h"

@@ -2,7 +2,6 @@
  * hugepages, and leaves them there. Ours are removed when the process ends, and those of killed
  * processes when the next one starts. Control thread. */
 #pragma once
-#include <stdbool.h>
 
 /* The file prefix of a process that has none of its own is this and its process id. */
 #define EAL_PREFIX "slotwire"

@@ -1,7 +1,6 @@
 /* Port setup errors. Each function writes "nic NAME: STEP: WHY" to err[PORT_ERROR_SIZE] and returns
  * false. */
 #pragma once
-#include <stdbool.h>
 #include "port_ethdev.h"
 
 bool ethdev_fail(const struct ethdev_port *port, char *err, const char *step, const char *why);

@@ -1,6 +1,5 @@
 /* RX filters of a port: the node's MAC, multicast groups and VLAN. These calls can block. */
 #pragma once
-#include <stdbool.h>
 #include "port_ethdev.h"
 
 /* Fills port->group with the multicast groups that IPv6 neighbour discovery needs. ip6 is the

@@ -3,7 +3,6 @@
  * not guarantee this: a VF may use its PF's key, some NICs keep their own key, and some hash even
  * with RSS off. The first received frames are therefore verified in software. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 #include <rte_ethdev.h>
 #include "port_ethdev.h"

@@ -1,7 +1,6 @@
 /* Limits and defects of DPDK's NIC drivers that rte_eth_dev_info does not report. The mock NIC has
  * the citations (testing/mock_profile.c). Pure. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 
 struct nic_quirks {

@@ -94,7 +94,7 @@ struct ethdev_port {
     struct port_bursts bursts;
     struct port_stats driver_stats; /* the last that could be read */
     /* Padded to what devices take; drivers read it whenever they start. */
-    _Alignas(8) uint8_t rss_key[UINT8_MAX + 1];
+    alignas(8) uint8_t rss_key[UINT8_MAX + 1];
     uint64_t rx_offloads; /* those in use: RTE_ETH_RX_OFFLOAD_*, RTE_ETH_TX_OFFLOAD_* */
     uint64_t tx_offloads;
     bool reset_asked;  /* atomic; w: the driver's thread, r: monitor thread */

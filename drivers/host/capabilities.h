@@ -2,7 +2,6 @@
  * creates, so a process must drop them before it starts its second thread. */
 #pragma once
 #include <linux/capability.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #define CAPABILITY(number) (UINT64_C(1) << (number))

@@ -16,7 +16,7 @@ struct netlink {
     struct mnl_socket *socket;
     unsigned ifindex;
     uint32_t sequence;
-    _Alignas(struct nlmsghdr) char buffer[BUFFER_BYTES];
+    alignas(struct nlmsghdr) char buffer[BUFFER_BYTES];
 };
 
 struct netlink *netlink_open(unsigned ifindex)

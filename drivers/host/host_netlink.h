@@ -1,7 +1,6 @@
 /* Queries the kernel about one interface through rtnetlink, with libmnl. Only netlink_route_get()
  * never waits for the RTNL lock. Owner: one thread for each struct netlink. */
 #pragma once
-#include <stdbool.h>
 #include "host_net.h"
 
 struct netlink;

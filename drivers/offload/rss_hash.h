@@ -1,6 +1,5 @@
 /* Computes the RSS hash of a received TCP packet in software. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 #include "port.h"
 

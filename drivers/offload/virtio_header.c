@@ -1,5 +1,4 @@
 #include "virtio_header.h"
-#include <stdbool.h>
 #include <string.h>
 #include <rte_ip.h>
 #include <rte_mbuf.h>

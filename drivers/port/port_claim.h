@@ -6,7 +6,6 @@
  * up if a node has one. Whichever comes second therefore sees the other. A claim covers each member
  * of a bond, and does not exclude claims of the same kind. */
 #pragma once
-#include <stdbool.h>
 #include "port_spec.h"
 
 enum port_claimant { PORT_CLAIM_NODE, PORT_CLAIM_RELAY };

@@ -1,7 +1,6 @@
 /* Queries the kernel (sysfs, ethtool) about a port's device. Any thread. */
 #pragma once
 #include <linux/ethtool.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include "port_spec.h"
 

@@ -4,7 +4,6 @@
  * Functions marked as blocking call the driver. In a running node, only port_monitor.h calls them.
  */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 #include "config.h"

@@ -1,6 +1,5 @@
 /* The capabilities that each port type needs. Control thread. */
 #pragma once
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include "port_spec.h"

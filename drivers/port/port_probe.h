@@ -1,7 +1,6 @@
 /* Looks before a port is opened whether the machine has what it needs, so that the commonest
  * mistakes get a sentence that says what to do. What it cannot see, the driver reports. */
 #pragma once
-#include <stdbool.h>
 #include "port_spec.h"
 
 #define PROBE_ERROR_SIZE 512

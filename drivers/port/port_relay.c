@@ -210,9 +210,9 @@ static void descriptors_close(int first_kept, int second_kept)
 }
 
 /* The port is never closed: the kernel releases it as it does after a crash. */
-static _Noreturn void relay_run(const struct port_relay_options *options, int fd, pid_t guard)
+[[noreturn]] static void relay_run(const struct port_relay_options *options, int fd, pid_t guard)
 {
-    _Static_assert(EAL_ERROR_SIZE <= PORT_ERROR_SIZE, "err holds both");
+    static_assert(EAL_ERROR_SIZE <= PORT_ERROR_SIZE, "err holds both");
     char err[PORT_ERROR_SIZE] = "";
     if (prctl(PR_SET_PDEATHSIG, SIGKILL) != 0 || getppid() != guard)
         _exit(EXIT_FAILURE);

@@ -5,7 +5,6 @@
  *
  * For the guard process, which must have one thread and must not have started EAL. */
 #pragma once
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include "port_open.h"

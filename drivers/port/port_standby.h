@@ -6,7 +6,6 @@
  * The node opens the descriptor and passes it to the guard; a dead node leaves nothing else on the
  * port. Other ports cannot be shared, so the guard reopens them through a relay (port_relay.h). */
 #pragma once
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include "port_spec.h"

@@ -27,10 +27,10 @@ struct prefix {
  * so the queue overwrites the bytes only after another lcore has finished reading them. */
 struct tap_buffer {
     struct rte_mbuf_ext_shared_info shared;
-    _Alignas(RTE_CACHE_LINE_SIZE) uint8_t bytes[FRAME_BYTES_MAX];
+    alignas(RTE_CACHE_LINE_SIZE) uint8_t bytes[FRAME_BYTES_MAX];
 };
 
-_Static_assert(sizeof(struct prefix) == TAP_PREFIX_BYTES_MAX, "no padding");
+static_assert(sizeof(struct prefix) == TAP_PREFIX_BYTES_MAX, "no padding");
 
 int tap_open_detached(const char *name, bool header)
 {

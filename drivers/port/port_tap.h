@@ -5,7 +5,6 @@
  * With the header, the kernel accepts and delivers TCP segments of up to 64 KB whose checksums
  * nobody has to compute. Owner: a queue belongs to its lcore; the control thread sets it up. */
 #pragma once
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

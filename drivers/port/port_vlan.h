@@ -6,7 +6,6 @@
  * (dataplane/net/trunk.h). Each frame's tag is then in vlan_tci, in both directions and without the
  * offload flags. VLAN 0 means untagged. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 #include "networks.h"
 

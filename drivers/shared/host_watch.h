@@ -6,7 +6,6 @@
  * state; it is never held during a system call. Another one, the update lock, serialises the
  * thread with host_watch_attach(). */
 #pragma once
-#include <stdbool.h>
 #include "host_net.h"
 
 struct host_watch;

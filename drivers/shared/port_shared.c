@@ -22,7 +22,7 @@
 #define KERNEL_OFFLOADS (RTE_MBUF_F_TX_TCP_CKSUM | RTE_MBUF_F_TX_TCP_SEG)
 
 struct shared_queue {
-    _Alignas(RTE_CACHE_LINE_SIZE) struct port_queue base;
+    alignas(RTE_CACHE_LINE_SIZE) struct port_queue base;
     int sender;
     unsigned socket_count, socket_next;
     struct xdp_socket *sockets[XDP_QUEUES_MAX];
@@ -236,7 +236,7 @@ struct shared_port *shared_port_open(struct shared_interface *interface, const s
     CHECK(interface->lcore_count == (unsigned)eal->lcore_count);
     size_t bytes =
         sizeof(struct shared_port) + interface->lcore_count * sizeof(struct shared_queue);
-    struct shared_port *port = aligned_alloc(_Alignof(struct shared_port), bytes);
+    struct shared_port *port = aligned_alloc(alignof(struct shared_port), bytes);
     if (port != NULL) {
         memset(port, 0, bytes);
         port->interface = interface;

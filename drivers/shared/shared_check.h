@@ -1,7 +1,6 @@
 /* The prerequisites of a shared interface, for the start and for `slotwire doctor`. The functions
  * change nothing and need no capabilities. Any thread. */
 #pragma once
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>

@@ -3,7 +3,6 @@
  * for shared_driver_read() and shared_driver_pins_program(), which need no capabilities. Any
  * thread. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 #include "port_device.h"
 

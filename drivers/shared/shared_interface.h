@@ -8,7 +8,6 @@
  * bound_count, which belong to the owner of shared_path.h. */
 #pragma once
 #include <net/if.h>
-#include <stdbool.h>
 #include "config.h"
 #include "eal.h"
 #include "shared_check.h"

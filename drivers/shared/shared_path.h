@@ -5,7 +5,6 @@
  * Owner: the holder of host_watch's update lock. shared_path_get() is for any thread. */
 #pragma once
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include "host_netlink.h"
 

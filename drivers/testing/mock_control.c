@@ -34,7 +34,7 @@
     }                                                  \
     static int op_##name(__VA_ARGS__)
 
-static _Thread_local struct mock_nic *nic;
+static thread_local struct mock_nic *nic;
 
 static void freed_check(const char *call)
 {

@@ -86,8 +86,8 @@ extern pthread_mutex_t mock_lock;
 
 /* Returns the NIC behind a port, or NULL for another kind of port. */
 struct mock_nic *mock_nic_find(uint16_t port_id);
-__attribute__((format(printf, 2, 3))) _Noreturn void mock_violation(const struct mock_nic *nic,
-                                                                    const char *format, ...);
+[[noreturn]] __attribute__((format(printf, 2, 3))) void mock_violation(const struct mock_nic *nic,
+                                                                       const char *format, ...);
 #define MOCK_REQUIRE(nic, condition, ...) ((condition) ? (void)0 : mock_violation(nic, __VA_ARGS__))
 bool mock_wire_mtu_set(const struct mock_nic *nic, uint16_t mtu);
 bool mock_lcores_run(void);

@@ -2,7 +2,6 @@
  * Every setting can be overridden by name, which is how tests break a NIC. 0 means "no", "none" or
  * "no limit". */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Properties of a TX packet. An override joins their names with '+', as in "tso4+tso6". */

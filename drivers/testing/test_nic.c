@@ -39,12 +39,12 @@ static struct {
     unsigned group_updates, callbacks;
     rte_eth_dev_cb_fn on_reset;
     void *on_reset_arg;
-    _Alignas(4) uint8_t key[UINT8_MAX];
+    alignas(4) uint8_t key[UINT8_MAX];
     uint16_t reta[RETA_MAX];
 } nic;
 
-static const _Alignas(4) uint8_t own_key[RSS_KEY_SIZE] = {0x6d, 0x5a, 0x56, 0xda,
-                                                          0x25, 0x5b, 0x0e, 0xc2};
+static const alignas(4) uint8_t own_key[RSS_KEY_SIZE] = {0x6d, 0x5a, 0x56, 0xda,
+                                                         0x25, 0x5b, 0x0e, 0xc2};
 
 uint32_t test_nic_hash(const struct rte_mbuf *frame, const uint8_t key[RSS_KEY_SIZE])
 {

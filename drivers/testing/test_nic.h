@@ -4,7 +4,6 @@
  *
  * Only one exists at a time, opened as TEST_NIC_NIC. Not thread-safe. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 #include "port.h"
 

@@ -5,7 +5,6 @@
  * Any thread; a mutex serialises the updates of the endpoints. */
 #pragma once
 #include <pthread.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include "host_net.h"
 #include "xdp_program.h"

@@ -2,7 +2,6 @@
  */
 #pragma once
 #include <linux/if_xdp.h>
-#include <stdbool.h>
 
 /* Linux 6.6 has added packets that span several frames. Older headers lack these names. */
 #ifndef XDP_USE_SG

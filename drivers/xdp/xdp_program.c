@@ -53,7 +53,7 @@ enum {
 #define CONNECTION_FIELD(name) (CONNECTION + (int)offsetof(struct xdp_connection, name))
 #define DETOUR_FIELD(name) ((int)offsetof(struct xdp_detour, name))
 #define ENDPOINT_PORT (ENDPOINT + (int)offsetof(struct xdp_endpoint, port))
-_Static_assert(CONNECTION_FIELD(remote_port) == TCP, "the ports follow the addresses");
+static_assert(CONNECTION_FIELD(remote_port) == TCP, "the ports follow the addresses");
 
 enum label {
     IS_IP6,

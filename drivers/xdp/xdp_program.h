@@ -16,7 +16,6 @@
  *
  * Any thread. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 #include "ip_addr.h"
 

@@ -5,7 +5,6 @@
  *
  * Owner: one lcore receives. Another thread may read the statistics. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 
 #define XDP_SOCKET_FRAMES 2048

@@ -1,7 +1,6 @@
 /* Decides whether a node is fit for a part in a shard. Pure. Each subcommand asks this before it
  * joins or promotes a node, or moves slots to it. tool_fitness.h reads the profiles. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 #include "text.h"
 

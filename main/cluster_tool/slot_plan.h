@@ -3,7 +3,6 @@
  * A plan is the slot map after the moves. Each function plans no move when it is applied to its own
  * result, which is why the tool needs no saved state to continue after an interruption. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 #include "node_list.h"
 

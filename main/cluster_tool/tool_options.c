@@ -47,7 +47,7 @@ static const struct {
      "Show the state of a standby or its source."},
 };
 #define SUBCOMMANDS (sizeof(subcommands) / sizeof(*subcommands))
-_Static_assert(SUBCOMMANDS == COMMAND_CREATE + 1, "each command needs a row");
+static_assert(SUBCOMMANDS == COMMAND_CREATE + 1, "each command needs a row");
 
 static const char options_help[] =
     "\n"

@@ -1,7 +1,6 @@
 /* The tool's contact with the user and the process: messages, the progress bar, signals and time.
  * Only the tool's main thread may print. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 #include "text.h"
 

@@ -6,7 +6,6 @@
 #include "sandbox.h"
 #include "script_pace.h"
 #include <lauxlib.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 

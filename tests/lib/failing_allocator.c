@@ -8,7 +8,6 @@
 #include <malloc.h>
 #include <pthread.h>
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdlib.h>
 #include <sys/mman.h>
@@ -47,7 +46,7 @@ __attribute__((constructor)) static void control_map(void)
     control = page;
 }
 
-static _Thread_local __attribute__((tls_model("initial-exec"))) volatile bool spared;
+static thread_local __attribute__((tls_model("initial-exec"))) volatile bool spared;
 
 static bool call_fails(void *caller)
 {
@@ -67,7 +66,7 @@ static bool call_fails(void *caller)
 /* Returns the allocator's own function. dlsym() may allocate; that call gets NULL and fails. */
 static void *next_function(_Atomic(void *) *known, const char *name)
 {
-    static _Thread_local __attribute__((tls_model("initial-exec"))) volatile bool searching;
+    static thread_local __attribute__((tls_model("initial-exec"))) volatile bool searching;
     if (!*known && !searching) {
         searching = true;
         *known = dlsym(RTLD_NEXT, name);
@@ -76,16 +75,16 @@ static void *next_function(_Atomic(void *) *known, const char *name)
     return *known;
 }
 
-#define FORWARD(name, failed, ...)                         \
-    static _Atomic(void *) known;                          \
-    __typeof__(name) *next = next_function(&known, #name); \
+#define FORWARD(name, failed, ...)                     \
+    static _Atomic(void *) known;                      \
+    typeof(name) *next = next_function(&known, #name); \
     return !next || call_fails(__builtin_return_address(0)) ? (failed) : next(__VA_ARGS__)
 
 /* AddressSanitizer calls this for each new thread, and aborts if its allocation fails. */
 int pthread_getattr_np(pthread_t thread, pthread_attr_t *attributes)
 {
     static _Atomic(void *) known;
-    __typeof__(pthread_getattr_np) *next = next_function(&known, "pthread_getattr_np");
+    typeof(pthread_getattr_np) *next = next_function(&known, "pthread_getattr_np");
     spared = true;
     int result = next ? next(thread, attributes) : ENOMEM;
     spared = false;

@@ -33,7 +33,7 @@ static const struct {
 } situations[] = {
 #include "situations.def"
 };
-_Static_assert(count_of(situations) <= SITUATIONS_MAX, "raise SITUATIONS_MAX");
+static_assert(count_of(situations) <= SITUATIONS_MAX, "raise SITUATIONS_MAX");
 
 const char *situation_name(unsigned index)
 {

@@ -155,7 +155,7 @@ unsigned hot_request_append(struct text *to, struct hot_request *r, enum hot_for
 
 /* ---- replies ---- */
 
-static _Noreturn void reply_reject(const struct hot_step *s, const redisReply *reply)
+[[noreturn]] static void reply_reject(const struct hot_step *s, const redisReply *reply)
 {
     failure_subject(s->key->name);
     fail("a wrong result for a hot key", "a %s of %s has returned %s", s->writes ? "write" : "read",

@@ -35,8 +35,8 @@ static void request_note(const char *role, const struct hot_request *r)
     free(t.data);
 }
 
-static _Noreturn void anomaly(const char *kind, const struct hot_request *r,
-                              const struct hot_request *other)
+[[noreturn]] static void anomaly(const char *kind, const struct hot_request *r,
+                                 const struct hot_request *other)
 {
     request_note("the request", r);
     if (other != NULL)

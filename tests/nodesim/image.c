@@ -36,7 +36,7 @@ static struct table {
     struct table *older;
 } first_table, *table = &first_table;
 static unsigned key_count, row_count;
-static _Thread_local void **row;
+static thread_local void **row;
 
 int pthread_key_create(pthread_key_t *key, void (*destructor)(void *))
 {

@@ -67,7 +67,7 @@ void list_observe(const struct server *n, const char *where, unsigned tag, const
     }
 }
 
-static _Noreturn void anomaly(const char *kind, const struct operation *op)
+[[noreturn]] static void anomaly(const char *kind, const struct operation *op)
 {
     fail(kind, "%s: the %s %u on %s from %.6f to %.6f left %zu elements", list_subject(op->tag),
          op->appends ? "append of" : "read up to", op->value, op->node->name,

@@ -17,7 +17,7 @@ uint64_t os_cpu_counter(void);
 #define memory_order_seq_cst (os_point(), memory_order_seq_cst)
 
 /* The scheduler saves and restores this section when it switches threads. */
-#define _Thread_local __attribute__((section("thread_locals")))
+#define thread_local __attribute__((section("thread_locals")))
 
 #define cpu_relax host_cpu_relax
 #define cpu_counter host_cpu_counter

@@ -13,7 +13,6 @@
  *   - Executions in which a thread waits for a slot lock or its readers are dropped. Each is
  *     equivalent to one in which the thread's first attempt comes later and succeeds. */
 #pragma once
-#include <stdbool.h>
 #include <stddef.h>
 
 #define MODEL_THREADS_MAX 4

@@ -14,7 +14,7 @@
     qsort(model_memmove(base, base, (count) * (size)), count, size, compare)
 
 /* The type of *p without _Atomic and const. */
-#define MODEL_TYPE(p) __typeof__((void)0, *(p))
+#define MODEL_TYPE(p) typeof((void)0, *(p))
 #define MODEL_UNION(p)       \
     union {                  \
         uint64_t bits;       \

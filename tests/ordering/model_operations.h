@@ -2,7 +2,6 @@
  * scenario's threads they access memory directly. */
 #pragma once
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

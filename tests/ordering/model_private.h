@@ -33,7 +33,7 @@ unsigned search_writers(const void *address);
 void search_wait(const unsigned *first, const unsigned *second, unsigned writers);
 /* Counts an atomic operation of the running thread against the scenario's spin bound. */
 void search_count_spin(const char *function);
-__attribute__((format(printf, 1, 2))) _Noreturn void search_fail(const char *format, ...);
+[[noreturn]] __attribute__((format(printf, 1, 2))) void search_fail(const char *format, ...);
 /* Exits with VERDICT_ERROR if a limit of the checker is exceeded. */
 void search_require(bool condition, const char *what);
 

@@ -41,7 +41,7 @@ int search_thread = NO_THREAD;
 
 static const struct model_scenario *scenario;
 static struct thread threads[THREADS];
-static _Alignas(64) char stacks[THREADS][STACK_BYTES];
+static alignas(64) char stacks[THREADS][STACK_BYTES];
 static ucontext_t scheduler;
 static enum outcome outcome;
 static char failure[512];
@@ -63,7 +63,7 @@ void search_require(bool condition, const char *what)
     exit(VERDICT_ERROR);
 }
 
-static _Noreturn void execution_end(enum outcome how)
+[[noreturn]] static void execution_end(enum outcome how)
 {
     outcome = how;
     setcontext(&scheduler);

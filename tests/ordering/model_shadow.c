@@ -37,7 +37,7 @@ static struct access accesses[ACCESSES_MAX];
 static unsigned word_count, access_count;
 static struct range ignored[4];
 static unsigned ignored_count;
-static _Alignas(HEAP_ALIGNMENT) uint8_t heaps[THREADS][HEAP_BYTES];
+static alignas(HEAP_ALIGNMENT) uint8_t heaps[THREADS][HEAP_BYTES];
 static size_t heap_used[THREADS];
 
 void model_ignore(const void *start, size_t bytes)

@@ -1,6 +1,5 @@
 /* Runs with lasting cuts, which sim_promises.h judges. A run that fails ends the process. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 
 struct sim_cuts_run {

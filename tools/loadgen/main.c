@@ -177,7 +177,7 @@ static bool generators_build(void)
                                  .lcores = run.count,
                                  .connect = run.transport->connect,
                                  .clock_ns = run.options.kernel ? loadgen_now_ns : NULL};
-        struct generator *g = aligned_alloc(_Alignof(struct generator), sizeof(*g));
+        struct generator *g = aligned_alloc(alignof(struct generator), sizeof(*g));
         const char *failure = "out of memory";
         if (g != NULL) {
             run.generators[i] = memset(g, 0, sizeof(*g));

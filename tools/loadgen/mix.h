@@ -2,7 +2,6 @@
  * A request has the same bytes each time it is encoded, so that it can follow a redirection.
  * No I/O. Owner: one lcore. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 #include "outbuf.h"
 #include "zipf_ranks.h"

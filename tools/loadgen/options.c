@@ -309,7 +309,7 @@ static void arguments_read(int argc, char **argv, struct loadgen_options *o, str
         {"cert", .text = &o->plan.cert_file},
         {"key", .text = &o->plan.key_file},
     };
-    _Static_assert(count_of(rows) <= OPTIONS_MAX, "increase OPTIONS_MAX");
+    static_assert(count_of(rows) <= OPTIONS_MAX, "increase OPTIONS_MAX");
     rows_apply(argc, argv, rows, count_of(rows), t);
 }
 

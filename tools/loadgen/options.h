@@ -1,6 +1,5 @@
 /* The command line of slotwire-loadgen. */
 #pragma once
-#include <stdbool.h>
 #include "ip_addr.h"
 #include "load.h"
 

@@ -1,7 +1,6 @@
 /* Counts complete RESP2 replies in a stream of bytes that is split anywhere. It keeps only the text
  * of errors. Nested arrays count as one reply. Pure. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 #include "slice.h"
 

@@ -1,7 +1,6 @@
 /* What the lcores measure, and its output formats. docs/reference/loadgen.md defines the
  * fields. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 #include "histogram.h"

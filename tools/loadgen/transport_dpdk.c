@@ -286,7 +286,7 @@ static bool lcores_build(const struct loadgen_options *o, struct port *port, con
     size_t size = run.count * sizeof(*run.lcores);
     flow_init(&run.steering, rss_key, (uint16_t)run.count);
     flow_follow_port(&run.steering, port_info_get(port)->rss_entries);
-    run.lcores = aligned_alloc(_Alignof(struct dpdk_lcore), size);
+    run.lcores = aligned_alloc(alignof(struct dpdk_lcore), size);
     if (run.lcores == NULL)
         return false;
     memset(run.lcores, 0, size);

@@ -29,7 +29,7 @@ static int cpus[EAL_LCORES_MAX];
 
 static bool lcore_build(unsigned index)
 {
-    struct kernel_lcore *k = aligned_alloc(_Alignof(struct kernel_lcore), sizeof(*k));
+    struct kernel_lcore *k = aligned_alloc(alignof(struct kernel_lcore), sizeof(*k));
     if (k == NULL)
         return false;
     lcores[index] = memset(k, 0, sizeof(*k));

@@ -2,6 +2,7 @@
  * value of a working set, in transparent huge pages like the keyspace. Prints Gbit/s.
  *
  * Usage: copy-bench VALUE_BYTES VALUES SECONDS */
+#include <stdckdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -27,7 +28,7 @@ int main(int argc, char **argv)
     size_t values = argc == 4 ? strtoul(argv[2], NULL, 10) : 0, bytes;
     double seconds = argc == 4 ? atof(argv[3]) : 0;
     if (len == 0 || values == 0 || !(seconds > 0 && seconds < 1e6) ||
-        __builtin_mul_overflow(len, values, &bytes)) {
+        ckd_mul(&bytes, len, values)) {
         fputs("usage: copy-bench VALUE_BYTES VALUES SECONDS\n", stderr);
         return 2;
     }

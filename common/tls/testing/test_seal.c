@@ -1,7 +1,6 @@
 #include "test_seal.h"
 #include <openssl/core_names.h>
 #include <openssl/kdf.h>
-#include <stdbool.h>
 #include <string.h>
 #include "check.h"
 

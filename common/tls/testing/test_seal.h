@@ -2,7 +2,6 @@
  * OpenSSL cannot be made to send. */
 #pragma once
 #include <openssl/ssl.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

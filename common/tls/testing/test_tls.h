@@ -1,7 +1,6 @@
 /* A fixture with one TLS stream over an in-memory stream, and plain OpenSSL as the peer. Bytes
  * travel in both directions in chunks of random size. */
 #pragma once
-#include <stdbool.h>
 #include "mailbox.h"
 #include "rng.h"
 #include "test_certificate.h"

@@ -7,7 +7,7 @@
 
 #define INFO_ROWS_MAX 32 /* each row becomes time series of every node */
 
-_Static_assert(DOMAIN_WITNESSES_MAX == SYNC_WITNESSES_MAX, "a map holds all witnesses");
+static_assert(DOMAIN_WITNESSES_MAX == SYNC_WITNESSES_MAX, "a map holds all witnesses");
 
 static bool has_zones(const struct cluster *c)
 {

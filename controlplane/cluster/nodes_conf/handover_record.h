@@ -5,7 +5,6 @@
  *
  * Pure functions. The text comes from outside the process, so parsing checks all of it. */
 #pragma once
-#include <stdbool.h>
 #include "bus_wire.h"
 #include "slice.h"
 

@@ -184,7 +184,7 @@ static struct nodes_file *file_new(bool (*open_it)(struct nodes_file *f, const c
 /* Returns f, or closes it and returns NULL if a start must not use the file. */
 static struct nodes_file *unless_outdated(struct nodes_file *f, char *err)
 {
-    _Static_assert(NODES_FILE_ERROR_SIZE >= OUTDATED_FILE_ERROR_SIZE, "err is passed on");
+    static_assert(NODES_FILE_ERROR_SIZE >= OUTDATED_FILE_ERROR_SIZE, "err is passed on");
     if (!f ||
         (outdated_path_check(f->folder, err) && outdated_file_check(f->folder_fd, f->name, err)))
         return f;
@@ -429,7 +429,7 @@ static void copy_promote(struct nodes_file *f)
 /* Creates the directory of the configured path if it is missing. */
 static bool folder_restore(const struct nodes_file *f, char *err)
 {
-    _Static_assert(NODES_FILE_ERROR_SIZE >= DIR_RESTORE_ERROR_SIZE, "err is passed on");
+    static_assert(NODES_FILE_ERROR_SIZE >= DIR_RESTORE_ERROR_SIZE, "err is passed on");
     char path[PATH_MAX];
     if (f->path[0] != '/' && !work_dir_restore(err))
         return false;

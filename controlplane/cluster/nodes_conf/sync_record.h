@@ -14,7 +14,6 @@
  * zeroes what is unused. IDs are NUL-terminated; an ID argument needs only its BUS_NAME_SIZE
  * characters. */
 #pragma once
-#include <stdbool.h>
 #include "bus_wire.h"
 #include "slice.h"
 #include "sync_gate.h"

@@ -4,7 +4,6 @@
  *
  * Thread: that of cluster_step(), between steps. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 
 struct cluster;

@@ -5,7 +5,6 @@
  * every lcore says when it has seen a view (cluster_view_ack.h). The lease is renewed after
  * each step. Bounds: those of cluster.h, bus_port.h and nodes_writer.h. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 #include "admin_mail.h"
 #include "bus_mail.h"

@@ -10,7 +10,6 @@
  *
  * Pure state machine. Owner: the cluster shell, which suppresses PING and PONG during the wait. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 #include "bus_codec.h"
 

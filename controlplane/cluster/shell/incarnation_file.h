@@ -12,7 +12,6 @@
  * All functions wait for the disk. They are called only when the incarnation or its files change.
  */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 #include "slice.h"
 

@@ -3,7 +3,6 @@
  *
  * Owner: the control thread. One command at a time; the reply is scanned, not stored. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 #include "links.h"
 #include "resp_read.h"

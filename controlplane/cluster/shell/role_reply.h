@@ -6,7 +6,6 @@
  * Only the last such command waits, because the role of an earlier one is obsolete. Owner: the
  * control thread. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 #include "admin_mail.h"
 #include "bus_wire.h"

@@ -1,6 +1,5 @@
 /* The names of the bus messages in cluster_messages.def. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 #include "bus_wire.h"
 

@@ -6,7 +6,6 @@
  * then persisted, then published as a view, then, when every lcore has seen that, shown: headers
  * and PONG are built from the shown one only. Slots that are lost leave the view at once. */
 #pragma once
-#include <stdalign.h>
 #include "check.h"
 #include "cluster_types.h"
 #include "cluster_upcalls.h"

@@ -2,7 +2,6 @@
  * in the table. Each runs synchronously, in the middle of its caller. Before adding one, consider
  * whether the higher layer can notice the change when cluster_step() advances it. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 
 struct cluster;

@@ -4,7 +4,6 @@
  *
  * docs/internals/slot-migration.md describes the protocol. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 #include "bus_wire.h"
 

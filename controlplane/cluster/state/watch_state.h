@@ -1,7 +1,6 @@
 /* The state of the heartbeats between nodes with records (cluster_watch.c, cluster_alert.c). All
  * zero is the initial state. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 
 struct watch_peer {

@@ -1,6 +1,7 @@
 /* Commands on hashes. */
 #include "hash_call.h"
 #include <math.h>
+#include <stdckdint.h>
 #include "check.h"
 #include "compat.h"
 #include "families.h"
@@ -286,7 +287,7 @@ static const char *field_add_i64(const struct hash *h, struct slice field, int64
     int64_t old = 0;
     if (hash_get(h, field, &value, text) && !parse_i64(value, &old))
         return "ERR hash value is not an integer";
-    if (__builtin_add_overflow(old, increment, sum))
+    if (ckd_add(sum, old, increment))
         return "ERR increment or decrement would overflow";
     return NULL;
 }

@@ -73,7 +73,7 @@ static void rules_select(struct json_work *w, const struct call *c)
 /* The reply to an applied command is discarded, so the log gets the cause. */
 static void error_report(struct call *c, const char *error)
 {
-    static _Thread_local uint64_t next_log_us;
+    static thread_local uint64_t next_log_us;
     reply_error(c->reply, error == JSON_NO_MEMORY ? REPLY_OOM : error);
     if (call_is_applied(c) && c->worker->now_us >= next_log_us) {
         next_log_us = c->worker->now_us + LOG_INTERVAL_US;

@@ -110,7 +110,7 @@ static bool tree_edit_in_place(struct json_change *change, struct aggregate *a,
     struct json_document *document = a->object;
     struct json_draft d;
     d.tree = document->root;
-    __auto_type pause = w->pause;
+    auto pause = w->pause;
     w->pause = NULL;
     bool done = match_edit(change, &d, editor);
     w->pause = pause;

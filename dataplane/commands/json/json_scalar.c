@@ -1,6 +1,7 @@
 /* The commands that change numbers, booleans and strings. As in RedisJSON, they parse their operand
  * only once a match needs it. */
 #include <math.h>
+#include <stdckdint.h>
 #include "families.h"
 #include "json_update.h"
 #include "propagate.h"
@@ -37,8 +38,7 @@ static bool integer_parse(struct json v, uint64_t max, __int128 *integer)
 static bool multiply(__int128 *x, __int128 y)
 {
     uint64_t magnitude;
-    if (__builtin_mul_overflow((uint64_t)(*x < 0 ? -*x : *x), (uint64_t)(y < 0 ? -y : y),
-                               &magnitude))
+    if (ckd_mul(&magnitude, (uint64_t)(*x < 0 ? -*x : *x), (uint64_t)(y < 0 ? -y : y)))
         return false;
     *x *= y;
     return true;

@@ -3,7 +3,6 @@
  * Owner: the lcore, unless a field's comment states otherwise. */
 #pragma once
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include "worker.h"
 

@@ -7,7 +7,6 @@
  *
  * Owner: one lcore. */
 #pragma once
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include "job.h"

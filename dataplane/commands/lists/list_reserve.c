@@ -4,7 +4,7 @@
 #include "list_args.h"
 
 /* An integer's text is at most twice as long as its encoding. */
-_Static_assert(2 * EMBEDDED_BYTES_MAX + 64 <= 4096, "an embedded list must fit the smallest node");
+static_assert(2 * EMBEDDED_BYTES_MAX + 64 <= 4096, "an embedded list must fit the smallest node");
 
 static bool entry_replace(struct call *c, struct aggregate *a, struct embedding *value)
 {

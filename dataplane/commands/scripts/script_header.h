@@ -1,6 +1,5 @@
 /* Parses a script's shebang line, such as "#!lua flags=no-writes,allow-stale". */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 #include "slice.h"
 

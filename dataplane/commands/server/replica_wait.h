@@ -6,7 +6,6 @@
  * Waits for the local AOF are also polled every 5 ms. REPLCONF GETACK requests an immediate
  * acknowledgement, at most once per loop iteration. Bound: one wait per client. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 #include "server_worker.h"
 

@@ -2,7 +2,6 @@
  *
  * Owner: the lcore. */
 #pragma once
-#include <stdbool.h>
 #include "worker.h"
 
 struct replica_wait;

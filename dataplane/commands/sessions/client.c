@@ -1,4 +1,5 @@
 /* The CLIENT subcommands that affect the calling connection, and CLIENT PAUSE. */
+#include <stdckdint.h>
 #include <stdlib.h>
 #include "blocking.h"
 #include "check.h"
@@ -192,8 +193,8 @@ void cmd_client_pause(struct call *c)
     }
     if (!call_timeout_ms(c, c->argv[2], &timeout_ms))
         return;
-    if (__builtin_mul_overflow((uint64_t)timeout_ms, 1000, &until_us) ||
-        __builtin_add_overflow(until_us, c->worker->now_us, &until_us))
+    if (ckd_mul(&until_us, (uint64_t)timeout_ms, 1000) ||
+        ckd_add(&until_us, until_us, c->worker->now_us))
         until_us = UINT64_MAX;
     pause_until(c->worker, until_us, all);
     pause_reply(c, NULL);

@@ -16,7 +16,7 @@ static const char *const filter_words[FILTERS] = {
     [FILTER_MAXAGE] = "maxage",     [FILTER_CAPA] = "capa",
 };
 
-_Static_assert(2 * FILTERS <= 32, "a bit for each term");
+static_assert(2 * FILTERS <= 32, "a bit for each term");
 
 static struct client_term *term_use(struct client_filter *f, int by, bool negated)
 {

@@ -11,7 +11,7 @@
 #define EMBSTR_MAX 44
 
 /* Both kinds of number are held as long double, so that they share the arithmetic. */
-_Static_assert(LDBL_MANT_DIG >= 64, "a long double holds the sum of two 64-bit integers exactly");
+static_assert(LDBL_MANT_DIG >= 64, "a long double holds the sum of two 64-bit integers exactly");
 
 /* Flags in addition to enum set_flags. */
 enum {

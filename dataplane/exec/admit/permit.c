@@ -338,7 +338,7 @@ const char *permit_script_text(enum permit permit, const struct call *c)
                               "mentioned in the command",
     };
     /* A buffer on the caller's stack would add a stack canary to every redis.call(). */
-    static _Thread_local char text[PERMIT_TEXT_SIZE];
+    static thread_local char text[PERMIT_TEXT_SIZE];
     return compat(COMPAT_ACL_ERRORS) || permit == PERMIT_NO_DATABASE
                ? unified_text("ERR ACL failure in script:", permit, c, text)
                : texts[permit];

@@ -9,7 +9,6 @@
  * fiber (work.h), where all are, in pieces; so one with keys of several slots among the rest may
  * get MOVED first, and inside MULTI it is EXEC that finds out. */
 #pragma once
-#include <stdbool.h>
 #include "command.h"
 
 #define REDIRECT_TEXT_SIZE 128

@@ -18,8 +18,8 @@
 /* Each partition of a split command parses all its arguments. */
 #define SPLIT_ARGS_MAX 33
 
-_Static_assert(KS_DATABASES_MAX <= 1 << 10, "apply_item.database holds every database");
-_Static_assert(APPLY_PARTITIONS == 64, "a set of partitions is one word");
+static_assert(KS_DATABASES_MAX <= 1 << 10, "apply_item.database holds every database");
+static_assert(APPLY_PARTITIONS == 64, "a set of partitions is one word");
 
 /* ---- filling ---- */
 

@@ -29,7 +29,7 @@ static void record_run(struct call *c)
 bool site_record_queue(struct session *s, struct slice record)
 {
     /* It has the statistics of PING, but no client can call it. */
-    static _Thread_local struct command command;
+    static thread_local struct command command;
     struct slice argv[] = {SAY("PING"), record}, name = argv[0];
     const struct command *ping = command_lookup(name);
     command = *(ping ? ping : command_lookup_renamed(&name, true));

@@ -1,6 +1,5 @@
 /* Decides whether a time-sliced command may stop before its end. Owner: the client's lcore. */
 #pragma once
-#include <stdbool.h>
 
 struct call;
 

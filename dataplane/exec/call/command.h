@@ -12,7 +12,6 @@
  * step 0 means step 1. families.h, generated, declares every handler, .find_keys and
  * .any_key that a row names: <family>.c includes it. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 #include "categories.h"
 #include "keyspace.h"

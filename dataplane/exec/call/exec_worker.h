@@ -3,7 +3,6 @@
  * Owner: the lcore, unless a field states otherwise. */
 #pragma once
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <sys/queue.h>
 #include "replace.h"
 #include "slice.h"

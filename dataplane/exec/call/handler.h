@@ -25,7 +25,6 @@
  *
  * Owner: the lcore of the call. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdlib.h>
 #include "check.h"

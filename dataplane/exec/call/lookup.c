@@ -209,7 +209,7 @@ const char *command_rename(struct slice from, struct slice to)
         return "No such command in rename-command";
     if (to.len > 0 && (command_lookup(to) || rename_find(to)))
         return "Target command name already exists";
-    _Static_assert(COMMAND_NAME_MAX == 128 && COMMAND_RENAMES_MAX == 256, "update the messages");
+    static_assert(COMMAND_NAME_MAX == 128 && COMMAND_RENAMES_MAX == 256, "update the messages");
     if (to.len > COMMAND_NAME_MAX)
         return "The new command name is longer than 128 bytes";
     if (cmd && rename_count == COMMAND_RENAMES_MAX)

@@ -3,7 +3,6 @@
  *
  * Owner: the lcore. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 #include "clock.h"
 

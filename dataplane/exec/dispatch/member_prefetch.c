@@ -7,7 +7,7 @@
 
 #define RUN_MIN THRESHOLD(STEPS, 4u, 1u) /* fewer members do not pay for the lock */
 #define RUN_MAX 16u
-_Static_assert(RUN_MAX <= DICT_BATCH && RUN_MAX <= ZSET_BATCH, "a run is one batch");
+static_assert(RUN_MAX <= DICT_BATCH && RUN_MAX <= ZSET_BATCH, "a run is one batch");
 
 struct run {
     const struct ks_lookup *key;

@@ -6,8 +6,10 @@
 #include "pass.h"
 #include "propagate.h"
 
-_Static_assert(2 * ENTRY_EMBED_MAX <= CONFIG_SHORT_COMMAND_BYTES,
-               "a row of GETs must not serve a reply that a command log would record");
+#include <stdckdint.h>
+
+static_assert(2 * ENTRY_EMBED_MAX <= CONFIG_SHORT_COMMAND_BYTES,
+              "a row of GETs must not serve a reply that a command log would record");
 
 /* ---- GET ---- */
 
@@ -118,9 +120,9 @@ static bool ttl_parse(const struct slice *option, int64_t now_ms, int64_t *expir
     bool seconds = slice_equal_word(option[0], "ex");
     int64_t ms;
     if ((!seconds && !slice_equal_word(option[0], "px")) || !parse_i64(option[1], &ms) || ms <= 0 ||
-        (seconds && __builtin_mul_overflow(ms, 1000, &ms)))
+        (seconds && ckd_mul(&ms, ms, 1000)))
         return false;
-    return !__builtin_add_overflow(ms, now_ms, expiry_ms);
+    return !ckd_add(expiry_ms, ms, now_ms);
 }
 
 /* The same for PXAT with a time in the future, which is how a primary propagates every TTL. */

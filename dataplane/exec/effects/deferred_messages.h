@@ -4,7 +4,6 @@
  *
  * Owner: the lcore of the script, which calls defer_messages() while the script runs. */
 #pragma once
-#include <stdbool.h>
 #include "command.h"
 #include "exec_worker.h"
 #include "keyspace.h"

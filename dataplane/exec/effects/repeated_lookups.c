@@ -12,12 +12,12 @@ struct published_misses {
     uint32_t hashes[];
 };
 
-_Thread_local uint64_t lookups_start_hits, lookups_start_misses;
-static _Thread_local struct published_misses *installed;
+thread_local uint64_t lookups_start_hits, lookups_start_misses;
+static thread_local struct published_misses *installed;
 
 /* The hashes of the missing keys, by lcore and by the value of keyspace_misses before each. The
  * pages are untouched unless keymiss is enabled or a large value is read. */
-static _Alignas(64) uint32_t recent_misses[LCORES_MAX][RECENT_MISSES];
+static alignas(64) uint32_t recent_misses[LCORES_MAX][RECENT_MISSES];
 
 static uint32_t *recent_miss(const struct worker *w, uint64_t number)
 {

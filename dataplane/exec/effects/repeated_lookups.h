@@ -10,7 +10,7 @@
 #include "metrics.h"
 
 /* The counters at the start of the current attempt. */
-extern _Thread_local uint64_t lookups_start_hits, lookups_start_misses;
+extern thread_local uint64_t lookups_start_hits, lookups_start_misses;
 
 static inline void lookups_begin(void)
 {

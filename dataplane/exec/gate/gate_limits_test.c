@@ -12,7 +12,7 @@ void *__real_calloc(size_t count, size_t size);
 void *__wrap_malloc(size_t size);
 void *__wrap_calloc(size_t count, size_t size);
 
-static _Thread_local unsigned countdown; /* the allocation that takes it to 0 fails */
+static thread_local unsigned countdown; /* the allocation that takes it to 0 fails */
 
 static bool fails(void)
 {

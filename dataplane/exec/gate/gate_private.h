@@ -56,8 +56,8 @@ struct gate {
     void (*on_change)(void *arg, uint16_t slot); /* the keyspace's hook while nothing is held */
     /* gate_messages.c; only those of the first lcore are used */
     struct held_message *messages_first, *messages_last;
-    _Alignas(CACHE_LINE) _Atomic(size_t) message_bytes; /* w: any lcore */
-    _Atomic(uint32_t) publishes;                        /* messages that are no events; the same */
+    alignas(CACHE_LINE) _Atomic(size_t) message_bytes; /* w: any lcore */
+    _Atomic(uint32_t) publishes;                       /* messages that are no events; the same */
 };
 
 /* ---- gate_commit.c ---- */

@@ -35,7 +35,7 @@ struct hotkeys {
     struct spin lock;
     struct hotkeys_run *latest; /* NULL: none */
     struct hotkeys_lcore {
-        _Alignas(CACHE_LINE) struct spin lock;
+        alignas(CACHE_LINE) struct spin lock;
         struct hotkeys_run *run; /* NULL unless it is active */
         uint64_t deadline_us;
     } lcores[LCORES_MAX];

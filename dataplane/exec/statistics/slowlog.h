@@ -6,7 +6,6 @@
  * of 128 bytes, without passwords (redact.h), and 1 KB of the client's name. A command is not
  * recorded if there is no memory for its entry. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 #include "command.h"
 #include "config.h"

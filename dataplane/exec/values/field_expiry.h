@@ -7,7 +7,6 @@
  *
  * Owner: the lcore of the worker. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 #include "handler.h"
 #include "hash.h"

@@ -14,7 +14,6 @@
  * cancelled, but a command that has started runs to completion, as in Redis. Only a read-only
  * command outside scripts and transactions stops at its next yield point. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 #include "handler.h"
 

@@ -7,7 +7,7 @@
 
 /* Called with an unlinked entry that would be retired with its object. Returns true if it takes
  * the entry, whose memory then counts as used until ks_kept_retire(). May be NULL. */
-extern _Thread_local bool (*ks_value_keeper)(struct entry *e);
+extern thread_local bool (*ks_value_keeper)(struct entry *e);
 
 static inline bool ks_value_is_kept(struct entry *e)
 {

@@ -8,7 +8,7 @@
 #include "shield.h"
 #include "value_keeper.h"
 
-_Thread_local bool (*ks_value_keeper)(struct entry *e);
+thread_local bool (*ks_value_keeper)(struct entry *e);
 
 /* Returns the last lookup of this locked section if it was for key and nothing has changed since.
  * Most writes come back to their key: they look at the old value, and then replace or change it. */

@@ -1,7 +1,6 @@
 /* What the lcores report about active defragmentation, for INFO and for the purging of the pages
  * that it frees. All accesses are relaxed: the values only inform, and order nothing. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Publishes the share of its time that an lcore spends on defragmentation; 0: it has no pass. */

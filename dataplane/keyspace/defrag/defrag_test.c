@@ -181,7 +181,7 @@ static size_t race_len(uint8_t byte)
 
 static void race_write(struct ks *ks, unsigned i)
 {
-    static _Thread_local uint8_t value[256 * 256];
+    static thread_local uint8_t value[256 * 256];
     uint8_t byte = (uint8_t)(i * 37 / 3);
     struct key key = test_key_in(SLOT, "k%u", i % RACE_KEYS);
     struct slice bytes = slice_from(memset(value, byte, race_len(byte)), race_len(byte));

@@ -53,7 +53,7 @@ static inline unsigned head_enc(uint32_t head)
 
 static inline bool head_is_inline(uint32_t head)
 {
-    _Static_assert(OBJ_STRING == 0 && (ENC_INT | ENC_EMBSTR | ENC_RAW) < 4, "one mask tests both");
+    static_assert(OBJ_STRING == 0 && (ENC_INT | ENC_EMBSTR | ENC_RAW) < 4, "one mask tests both");
     return !(head & (HEAD_TYPE_MASK | ENC_STORED_BIG << HEAD_ENC_SHIFT));
 }
 

@@ -11,7 +11,6 @@
  * eviction counts the caller keeps roughly equal. A cell is written with one relaxed store, and a
  * set is read with a racing vector load. Concurrent changes of a set can lose a key. */
 #pragma once
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -20,9 +20,9 @@ struct record_link {
 };
 
 struct record_queue {
-    _Alignas(2 * CACHE_LINE) _Atomic(struct record_link *) tail;
+    alignas(2 * CACHE_LINE) _Atomic(struct record_link *) tail;
     _Atomic(uint64_t) pushed; /* records, ever */
-    _Alignas(2 * CACHE_LINE) _Atomic(struct record_link *) head;
+    alignas(2 * CACHE_LINE) _Atomic(struct record_link *) head;
     _Atomic(uint64_t) taken;  /* records, ever */
     struct record_link start; /* the head until the first chunk is taken */
 };

@@ -73,9 +73,9 @@ struct s3fifo {
     _Atomic(bool) wants_ghost;     /* a key was evicted while there was no ghost set */
     _Atomic(bool) rescan;          /* s3fifo_rescan(); relaxed */
     struct record_queue queues[QUEUES];
-    _Alignas(2 * CACHE_LINE) _Atomic(uint64_t) evictions[QUEUES]; /* the ghost set's clocks */
-    _Alignas(2 * CACHE_LINE) struct s3fifo_tuning tuning;
-    _Alignas(2 * CACHE_LINE) struct s3fifo_upkeep upkeep;
+    alignas(2 * CACHE_LINE) _Atomic(uint64_t) evictions[QUEUES]; /* the ghost set's clocks */
+    alignas(2 * CACHE_LINE) struct s3fifo_tuning tuning;
+    alignas(2 * CACHE_LINE) struct s3fifo_upkeep upkeep;
     _Atomic(int64_t) mean_bytes; /* used memory per key; 0 if not known */
 };
 

@@ -9,9 +9,9 @@
  * the leaf's time fall without a wraparound. */
 #define CHAIN_SPAN_MS (INT64_C(1) << 31)
 
-_Static_assert(FAN == 32, "a node has 32 marks of each kind");
-_Static_assert(sizeof(struct deadline_node) * FAN <= DIRECTORY_NODE_BYTES * (FAN - 1),
-               "all levels fit after the directory's words");
+static_assert(FAN == 32, "a node has 32 marks of each kind");
+static_assert(sizeof(struct deadline_node) * FAN <= DIRECTORY_NODE_BYTES * (FAN - 1),
+              "all levels fit after the directory's words");
 
 struct tree {
     struct keyspace *k;

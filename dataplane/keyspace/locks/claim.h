@@ -24,7 +24,6 @@
  * entries and objects found under a claim live across quiescent states. */
 #pragma once
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include "keyspace.h"
 

@@ -49,7 +49,7 @@ uint16_t ks_hot_slot(const struct ks *ks, unsigned place)
 void ks_hot_note(struct ks *ks, uint16_t slot, uint64_t now)
 {
     struct ks_private *p = ks->p;
-    _Static_assert(count_of(p->hot) == HOT_PLACES, "one entry for each place");
+    static_assert(count_of(p->hot) == HOT_PLACES, "one entry for each place");
     bool repeated =
         slot == p->contended_slot && now - p->contended_tsc < us_to_cycles(COLLISION_US);
     p->contended_slot = slot;

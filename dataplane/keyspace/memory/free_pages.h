@@ -6,7 +6,6 @@
  *
  * Owner: the control thread. The published decision is relaxed, because either one is correct. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 
 struct config;

@@ -1,6 +1,5 @@
 #include "huge_pages.h"
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/mman.h>

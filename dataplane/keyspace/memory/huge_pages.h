@@ -8,7 +8,6 @@
  *
  * Memory ordering: relaxed. Addresses are only passed to the kernel, and the counters are hints. */
 #pragma once
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

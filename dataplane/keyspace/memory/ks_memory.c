@@ -14,8 +14,8 @@
 /* Asked once, since each write wants to know it twice. */
 struct ks_mem_step ks_mem_steps[STEPS];
 static uint16_t class_bytes[KS_MEM_CLASSES];
-_Thread_local struct ks_mem_shelf *ks_mem_shelves;
-_Alignas(CACHE_LINE) _Atomic(uint32_t) ks_mem_refused;
+thread_local struct ks_mem_shelf *ks_mem_shelves;
+alignas(CACHE_LINE) _Atomic(uint32_t) ks_mem_refused;
 
 /* usable(): what the heap gives for a size. For the first keyspace: others are made while lcores
  * run. */
@@ -136,7 +136,6 @@ size_t ks_mem_usable(size_t size)
 #include <jemalloc/jemalloc.h>
 #include <pthread.h>
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <sys/mman.h>
@@ -168,7 +167,7 @@ __attribute__((used, visibility("default"))) const char *malloc_conf =
 /* malloc() is jemalloc's, and much quicker than mallocx(); unless another one was preloaded, whose
  * memory ks_mem_free() could not free. */
 static bool malloc_is_ours;
-static _Thread_local int free_flags; /* of sdallocx() in ks_mem_free() */
+static thread_local int free_flags; /* of sdallocx() in ks_mem_free() */
 
 #define SHELF_BYTES_MAX (256u << 10)
 #define PREFETCH_BYTES_MAX 1280 /* beyond this, the CPU's own prefetcher follows the copy */
@@ -247,7 +246,7 @@ static struct {
     _Atomic(unsigned) lcores; /* one above the highest index */
 } arenas = {.lock = PTHREAD_MUTEX_INITIALIZER};
 
-static _Thread_local bool in_bulk;
+static thread_local bool in_bulk;
 static _Atomic(bool) purges_soon; /* ks_mem_purge_soon() */
 
 /* The address ranges of the lcores' arenas, which jemalloc never unmaps. Its own lookup takes a
@@ -607,7 +606,7 @@ static void shelf_release_oldest(struct ks_mem_shelf *s, uint32_t count)
 
 bool ks_mem_tidy(void)
 {
-    static _Thread_local unsigned step;
+    static thread_local unsigned step;
     while (ks_mem_shelves && step < KS_MEM_CLASSES * TIDY_STEPS) {
         struct ks_mem_shelf *s = &ks_mem_shelves[step / TIDY_STEPS];
         shelf_count(s);

@@ -4,7 +4,6 @@
  * Any thread; each lcore's allocations come from an arena of its own (ks_mem_attach). */
 #pragma once
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include "check.h"
@@ -71,7 +70,7 @@ struct ks_mem_shelf {
     void *pieces[KS_MEM_SHELF_MAX];
 };
 /* [KS_MEM_CLASSES]; NULL: the thread is no lcore, or has no jemalloc. */
-extern _Thread_local struct ks_mem_shelf *ks_mem_shelves;
+extern thread_local struct ks_mem_shelf *ks_mem_shelves;
 
 /* ks_mem_alloc() of 1 to KS_MEM_SMALL_MAX bytes, which are of that class. */
 static hot_inline void *ks_mem_alloc_small(size_t size, unsigned class)

@@ -8,7 +8,6 @@
  *
  * Owner: one lcore. */
 #pragma once
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

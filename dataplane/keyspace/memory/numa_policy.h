@@ -7,7 +7,6 @@
  *
  * The policy is set before the lcores start, and is read-only afterwards. */
 #pragma once
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

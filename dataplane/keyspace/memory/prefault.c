@@ -86,7 +86,7 @@ void prefault_allow(bool allowed)
 
 static struct arena {
     /* jemalloc's count of the pages in use; NULL until the arena is registered. */
-    _Alignas(CACHE_LINE) _Atomic(const _Atomic(size_t) *) active_pages;
+    alignas(CACHE_LINE) _Atomic(const _Atomic(size_t) *) active_pages;
     _Atomic(size_t) due; /* the size at which to wake the helper; NEVER until it has made a step */
     _Atomic(bool) purged, suspended;
     /* A mapping's address plus its number of huge pages, until the helper takes it; or 0. */

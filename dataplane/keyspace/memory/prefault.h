@@ -10,7 +10,6 @@
  * Memory ordering: a release store publishes each arena. The other atomics are relaxed hints, and
  * a lost update only delays a block. */
 #pragma once
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include "metrics.h"

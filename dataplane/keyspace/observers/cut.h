@@ -12,7 +12,6 @@
  * passed; out of memory the cut fails, and no writer notices. */
 #pragma once
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include "check.h"
 #include "keyspace.h"

@@ -13,7 +13,7 @@
 #define BRANCH_BITS 2
 #define BRANCHES (1u << BRANCH_BITS)
 #define LEAF_WORDS THRESHOLD(NODES, 64u, 2u)
-_Static_assert(LCORES_MAX <= 1 << LCORE_BITS, "an lcore fits into a word");
+static_assert(LCORES_MAX <= 1 << LCORE_BITS, "an lcore fits into a word");
 
 /* An empty trie is NULL. */
 struct track_node {

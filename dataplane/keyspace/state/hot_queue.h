@@ -7,12 +7,12 @@
 
 /* w, r: any lcore; relaxed. */
 struct hot_queue {
-    _Alignas(2 * CACHE_LINE) _Atomic(uint32_t) tickets; /* taken so far */
-    _Atomic(uint32_t) returned;                         /* of them, in any order */
+    alignas(2 * CACHE_LINE) _Atomic(uint32_t) tickets; /* taken so far */
+    _Atomic(uint32_t) returned;                        /* of them, in any order */
     _Atomic(uint64_t) busy_until; /* expected end of the current shift; 0: there is none */
     /* Threads that wait for the slot's lock. A run loads this after each command, so it is not in
      * the cache line that the queued lcores poll. */
-    _Alignas(CACHE_LINE) _Atomic(uint32_t) lock_waiters;
+    alignas(CACHE_LINE) _Atomic(uint32_t) lock_waiters;
 };
 
 /* A slot that is hot for one lcore, which owns this. */

@@ -20,7 +20,7 @@
 /* One lcore's share of the sums; written by it alone, relaxed; parts may be negative. Two lines
  * each, since processors fetch them in pairs. */
 struct ks_share {
-    _Alignas(2 * CACHE_LINE) _Atomic(int64_t) used_bytes;
+    alignas(2 * CACHE_LINE) _Atomic(int64_t) used_bytes;
     _Atomic(int64_t) account_bytes; /* outside of the data: FLUSHALL leaves it */
     _Atomic(int64_t) retired_bytes;
     _Atomic(int64_t) changes; /* of keys, ever */
@@ -59,7 +59,7 @@ struct keyspace {
     /* hash_slots.h; [database_count - 1][SLOTS]; NULL outside a cluster. w: the holder of the
      * keyspace slot's lock, r: any thread; relaxed. */
     _Atomic(uint32_t) *hash_slot_counts;
-    _Alignas(CACHE_LINE) _Atomic(uint32_t) epoch; /* of FLUSHALL; w: any lcore (rare), r: all */
+    alignas(CACHE_LINE) _Atomic(uint32_t) epoch; /* of FLUSHALL; w: any lcore (rare), r: all */
     /* Claims of the whole keyspace, queued or granted; w: under claims.lock, r: all, a hint. */
     _Atomic(uint32_t) claims_all;
     _Atomic(uint32_t) tells;      /* TELL_CHANGES, and TELL_KEYS for each that asked; r: all */
@@ -69,7 +69,7 @@ struct keyspace {
     uint64_t retired_cap_bytes;   /* set at start */
     _Atomic(struct ks_cut *) cut; /* w: in a write barrier, r: all; cut.h */
     /* What FLUSHALL made invisible and nobody has taken apart yet; still in the sums. */
-    _Alignas(CACHE_LINE) _Atomic(int64_t) stale_bytes;
+    alignas(CACHE_LINE) _Atomic(int64_t) stale_bytes;
     struct ks_tally *stale;       /* [database_count] */
     struct ks_timed *timed;       /* [database_count] */
     _Atomic(uint32_t) flush_lock; /* of stale_parts and of setting the sums above */
@@ -77,20 +77,20 @@ struct keyspace {
     /* Indexes that FLUSHDB took away and that are being freed; w, r: all, relaxed. */
     _Atomic(uint32_t) dropped_parts;
     /* reservation.h: the sums of all handles' reservations and of their windows. */
-    _Alignas(2 * CACHE_LINE) _Atomic(int64_t) reserved_bytes;
+    alignas(2 * CACHE_LINE) _Atomic(int64_t) reserved_bytes;
     _Atomic(int64_t) reserve_windows;
-    _Alignas(2 * CACHE_LINE) _Atomic(uint32_t)
+    alignas(2 * CACHE_LINE) _Atomic(uint32_t)
         watch_count; /* and waiting keys: slots that FLUSHALL must visit */
     /* For ks_interest(); w: the holder of the key's slot lock, r: any, relaxed. */
     _Atomic(uint32_t) watched_keys, waited_keys, waited_keys_also_gone;
-    _Alignas(CACHE_LINE) _Atomic(int64_t) due_groups[BITMAP_WORDS]; /* slot_due.h */
+    alignas(CACHE_LINE) _Atomic(int64_t) due_groups[BITMAP_WORDS]; /* slot_due.h */
     _Atomic(uint64_t) due_streams[BITMAP_WORDS]; /* slots with DEADLINE_STREAM; the same */
     _Atomic(int64_t) times_until_ms;             /* due.c */
     _Atomic(double) *mean_ttl_ms; /* [database_count], where they lie: ks_expiry_means() … */
     _Atomic(double) mean_stale;   /* … w: any lcore, some times per tick */
     /* Slots that have entries, and that have entries with an expiry (of an index that FLUSHALL
      * passed over, too); w: the slot's lock holder, relaxed: hints to others. */
-    _Alignas(CACHE_LINE) _Atomic(uint64_t) occupied[BITMAP_WORDS];
+    alignas(CACHE_LINE) _Atomic(uint64_t) occupied[BITMAP_WORDS];
     _Atomic(uint64_t) volatiles[BITMAP_WORDS];
     _Atomic(uint64_t) tracked[BITMAP_WORDS]; /* slots with tracked keys; the same */
     _Atomic(uint64_t) waited[BITMAP_WORDS];  /* slots with blocked clients; the same */
@@ -102,7 +102,7 @@ struct keyspace {
     struct slot_reader readers[LCORES_MAX];
     struct hot_queue hot_queues[HOT_QUEUES];
     struct claim_queues claims;
-    _Alignas(CACHE_LINE) _Atomic(int32_t) shields; /* shield.h: the number of sets */
+    alignas(CACHE_LINE) _Atomic(int32_t) shields; /* shield.h: the number of sets */
     _Atomic(uint64_t) shielded[SLOTS / 64];
 };
 

@@ -3,7 +3,7 @@
 #include "ks_internal.h"
 #include "qsbr.h"
 
-_Static_assert(KS_MEM_CLASSES <= 64, "a bit for each class");
+static_assert(KS_MEM_CLASSES <= 64, "a bit for each class");
 
 void recycle_fini(struct recycle *r)
 {

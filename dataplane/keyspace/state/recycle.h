@@ -7,7 +7,6 @@
  *
  * Owner: the lcore of the handle. */
 #pragma once
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include "check.h"

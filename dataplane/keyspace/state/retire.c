@@ -111,7 +111,7 @@ void retire_index(struct ks *ks, uint64_t root, uint32_t epoch)
 void ks_retire(struct ks *ks, void *memory, void (*destroy)(void *memory))
 {
     uint64_t call = 0;
-    _Static_assert(sizeof(destroy) == sizeof(call), "a function pointer fits");
+    static_assert(sizeof(destroy) == sizeof(call), "a function pointer fits");
     memcpy(&call, &destroy, sizeof(call));
     retire_item(ks, RETIRE_CALL, (uint64_t)(uintptr_t)memory, call, 0);
 }

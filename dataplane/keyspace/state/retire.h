@@ -5,7 +5,6 @@
  * (common/memory/qsbr.h) and joins a FIFO; batches whose period has passed are freed item by item.
  * Nothing here is shared between lcores but the sum of bytes. */
 #pragma once
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include "check.h"

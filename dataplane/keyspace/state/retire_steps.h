@@ -1,6 +1,5 @@
 /* Incremental freeing of a large structure that is not a key's value. Owner: the lcore of ks. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 
 struct ks;

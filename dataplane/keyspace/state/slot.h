@@ -26,7 +26,7 @@ struct slot_read {
     };
     _Atomic(uint64_t) root; /* w: lock holder, r: all; see directory.h */
 };
-_Static_assert(sizeof(struct slot_read) == 16, "four slots share a read-mostly line");
+static_assert(sizeof(struct slot_read) == 16, "four slots share a read-mostly line");
 
 /* What seq_epoch is, but for tx_seq's upper bits, while no change of several keys runs and no flush
  * since epoch has passed the slot over. */
@@ -37,12 +37,12 @@ static inline bool slot_undisturbed(uint64_t seq_epoch, uint32_t epoch)
 }
 
 struct slot_write {
-    _Alignas(CACHE_LINE) _Atomic(uint32_t) lock; /* slot_lock.c */
-    _Atomic(uint32_t) version;                   /* w: lock holder, r: all */
-    _Atomic(uint32_t) count;                     /* entries; w: lock holder, r: all */
-    _Atomic(uint32_t) expiring; /* of them with an expiry; w: lock holder, r: all */
-    uint32_t buckets;           /* not chained ones; lock holder */
-    uint32_t heard;             /* enum slot_heard: who is told of changes; lock holder */
+    alignas(CACHE_LINE) _Atomic(uint32_t) lock; /* slot_lock.c */
+    _Atomic(uint32_t) version;                  /* w: lock holder, r: all */
+    _Atomic(uint32_t) count;                    /* entries; w: lock holder, r: all */
+    _Atomic(uint32_t) expiring;                 /* of them with an expiry; w: lock holder, r: all */
+    uint32_t buckets;                           /* not chained ones; lock holder */
+    uint32_t heard; /* enum slot_heard: who is told of changes; lock holder */
     _Atomic(struct chain_table *) watches; /* w: lock holder, r: flush; NULL: nobody watches */
     _Atomic(uint32_t) claims;              /* w: under claims.lock, r: lock holder, a hint */
     uint32_t several;                      /* claims between open and close; lock holder */
@@ -55,7 +55,7 @@ enum slot_heard {
     HEARD_TRACKED = 2,
     HEARD_ALL = 4, /* whichever key changes next: each change says so anew (ks_tell_keys()) */
 };
-_Static_assert(sizeof(struct slot_write) == CACHE_LINE, "a writer touches one line of the slot");
+static_assert(sizeof(struct slot_write) == CACHE_LINE, "a writer touches one line of the slot");
 
 /* A slot's state that commands on ordinary keys without a TTL rarely touch. */
 struct slot_cold {
@@ -67,7 +67,7 @@ struct slot_cold {
 /* An lcore's announcement that it reads under a shared lock (shared_read.h). Two cache lines,
  * because processors fetch them in pairs. */
 struct slot_reader {
-    _Alignas(2 * CACHE_LINE) _Atomic(uint32_t) slot; /* plus one, or 0; w: the lcore, r: writers */
+    alignas(2 * CACHE_LINE) _Atomic(uint32_t) slot; /* plus one, or 0; w: the lcore, r: writers */
 };
 /* Waits until the reader has left the slot. */
 void slot_reader_wait(struct slot_reader *reader, uint16_t slot);

@@ -7,7 +7,7 @@
 struct repl_block {
     struct repl_block *next;
     uint64_t seq; /* the newest bundle with a part in it */
-    _Alignas(struct repl_part) uint8_t bytes[];
+    alignas(struct repl_part) uint8_t bytes[];
 };
 
 /* ---- blocks ---- */
@@ -69,7 +69,7 @@ void repl_blocks_free(struct repl_blocks *blocks)
 static struct repl_part *part_begin(struct repl_blocks *blocks, uint64_t seq, uint16_t database,
                                     size_t len)
 {
-    size_t padding = -(uintptr_t)blocks->at % _Alignof(struct repl_part);
+    size_t padding = -(uintptr_t)blocks->at % alignof(struct repl_part);
     if (!blocks->filling ||
         padding + sizeof(struct repl_part) + len > (size_t)(blocks->end - blocks->at)) {
         if (!filling_replace(blocks))

@@ -20,7 +20,6 @@
  *
  * Owner: the lcore of the worker. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 #include "check.h"
 #include "keyspace.h"
@@ -79,7 +78,7 @@ struct repl_feed {
     bool gated_sync;  /* they wait for in-sync replicas */
     bool gate_used;   /* the gate may have work, even outside a cluster; never cleared */
     struct repl_unplaced *unplaced, *last_unplaced;
-    _Alignas(CACHE_LINE) _Atomic(uint64_t) oldest_unplaced; /* 0: none; w: the lcore, r: any */
+    alignas(CACHE_LINE) _Atomic(uint64_t) oldest_unplaced; /* 0: none; w: the lcore, r: any */
 };
 
 /* False: out of memory. */

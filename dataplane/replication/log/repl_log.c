@@ -14,7 +14,7 @@ static void log_free(struct repl_log *l)
 
 struct repl_log *repl_log_new(struct keyspace *k)
 {
-    struct repl_log *l = aligned_alloc(_Alignof(struct repl_log), sizeof(*l));
+    struct repl_log *l = aligned_alloc(alignof(struct repl_log), sizeof(*l));
     if (!l)
         return NULL;
     memset(l, 0, sizeof(*l));

@@ -23,7 +23,6 @@
  * synchronise anew, and WAIT counts none before. */
 #pragma once
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include "byte_chain.h"
 #include "check.h"
@@ -52,29 +51,29 @@ struct repl_log {
     _Atomic(uint64_t) restarts;   /* w: the sequencer */
     _Atomic(uint64_t) lost;       /* 1 + restarts after the last gap; 0: none; the same */
 
-    _Alignas(CACHE_LINE) _Atomic(uint64_t) fence; /* repl_log_fence() */
-    _Atomic(uint64_t) allocated_bytes;            /* in parts with their own allocation */
+    alignas(CACHE_LINE) _Atomic(uint64_t) fence; /* repl_log_fence() */
+    _Atomic(uint64_t) allocated_bytes;           /* in parts with their own allocation */
     /* For repl_pending.h. */
     _Atomic(uint64_t) everything_seq;  /* of the last change of several slots */
     _Atomic(uint64_t) promised_seq;    /* repl_pending_applied(); w: the follower */
     _Atomic(uint32_t) everything_open; /* units in repl_pending_everything() */
-    _Alignas(CACHE_LINE) _Atomic(uint64_t) unplaced_count;
+    alignas(CACHE_LINE) _Atomic(uint64_t) unplaced_count;
 
-    _Alignas(CACHE_LINE) _Atomic(bool) lock;
+    alignas(CACHE_LINE) _Atomic(bool) lock;
     _Atomic(uint64_t) times_end; /* w: under lock */
 
-    _Alignas(2 * CACHE_LINE) _Atomic(uint64_t) taken; /* sequence numbers, from 1 on */
+    alignas(2 * CACHE_LINE) _Atomic(uint64_t) taken; /* sequence numbers, from 1 on */
 
-    _Alignas(2 * CACHE_LINE) _Atomic(uint64_t) merged; /* w: the sequencer, r: any */
-    _Atomic(uint64_t) end, start;                      /* of chain; the same */
-    _Atomic(uint64_t) boundary;                        /* repl_log_boundary(); the same */
+    alignas(2 * CACHE_LINE) _Atomic(uint64_t) merged; /* w: the sequencer, r: any */
+    _Atomic(uint64_t) end, start;                     /* of chain; the same */
+    _Atomic(uint64_t) boundary;                       /* repl_log_boundary(); the same */
 
     /* Threads that have asked to be the sequencer since there was none. It owns the rest. */
-    _Alignas(CACHE_LINE) _Atomic(uint64_t) requests;
+    alignas(CACHE_LINE) _Atomic(uint64_t) requests;
 
     /* In another line, which a request does not take from the sequencer. */
-    _Alignas(CACHE_LINE) uint64_t placed; /* bundles up to this one have their offsets */
-    uint64_t placed_end;                  /* of that bundle */
+    alignas(CACHE_LINE) uint64_t placed; /* bundles up to this one have their offsets */
+    uint64_t placed_end;                 /* of that bundle */
     struct repl_part *part; /* the next part of the following bundle; NULL: still in its cell */
     size_t part_done;       /* its bytes that have been placed */
     uint32_t spans_placed, spans_published;

@@ -17,7 +17,7 @@ struct repl_part {
     uint16_t first_database, last_database;
     uint8_t skip;   /* unused bytes at the front */
     bool allocated; /* with malloc(), for the log to free; otherwise it is in an lcore's block */
-    _Alignas(8) uint8_t bytes[];
+    alignas(8) uint8_t bytes[];
 };
 
 /* For all sequence numbers with the same remainder. */
@@ -30,9 +30,9 @@ struct repl_cell {
 
 /* Bytes that one thread has placed in the stream and copies there. */
 struct repl_span {
-    _Alignas(CACHE_LINE) _Atomic(bool) copied; /* set by that thread */
-    uint64_t seq, end;                         /* `merged` and `end` once it is published */
-    uint64_t boundary;                         /* the same for `boundary` */
+    alignas(CACHE_LINE) _Atomic(bool) copied; /* set by that thread */
+    uint64_t seq, end;                        /* `merged` and `end` once it is published */
+    uint64_t boundary;                        /* the same for `boundary` */
     struct repl_part *to_free;
 };
 

@@ -11,7 +11,6 @@
  *
  * Owner: the lcore. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Fewer bundles between two of an lcore's own give no reliable estimate of the rate. */

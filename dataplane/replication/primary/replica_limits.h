@@ -8,7 +8,6 @@
  *
  * Owner: the lcore of the links. What it finds writers meet in repl_feed_holds(), on all lcores. */
 #pragma once
-#include <stdbool.h>
 #include "replica_link.h"
 #include "worker.h"
 

@@ -24,7 +24,6 @@
  * for repl-timeout is cut, too, and after five seconds when writes wait for the snapshot that it
  * reads; of several that share one, whoever keeps it waiting that the others could go on with. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 #include "replica_mail.h"
 #include "session.h"

@@ -3,7 +3,6 @@
  * Owner: the lcore, unless a field's comment names another. */
 #pragma once
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include "worker.h"
 
@@ -42,7 +41,7 @@ struct replicas_node {
      * acquired the log's end sees it; relaxed. Never cleared. */
     _Atomic(bool) has_syncslots;
     /* A bit per lcore that sleeps while it holds replies (exec/gate/gate.h); seq_cst. */
-    _Alignas(CACHE_LINE) _Atomic(uint64_t) gate_lcores;
+    alignas(CACHE_LINE) _Atomic(uint64_t) gate_lcores;
 };
 
 /* The node's replication log must already exist. Returns false if out of memory;

@@ -1,7 +1,6 @@
 /* When the replicas of a cluster primary count as having its writes, for both sides of MIGRATE.
  * Any lcore, in cluster mode only. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 
 struct node;

@@ -1,7 +1,6 @@
 /* Files without a name in the working directory, so a node that dies leaves nothing behind. Any
  * thread that may block. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 #include "slice.h"
 

@@ -11,7 +11,7 @@
 #include "scrub_task.h"
 #include "spin.h"
 
-_Static_assert(SCRUB_REPLICAS_MAX == REPL_REPLICAS_MAX, "a round has room for every replica");
+static_assert(SCRUB_REPLICAS_MAX == REPL_REPLICAS_MAX, "a round has room for every replica");
 
 struct scrub_totals {
     uint64_t rounds, aborted, differences, repaired;

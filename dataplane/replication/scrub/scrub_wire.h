@@ -9,7 +9,6 @@
  *
  * Pure; any thread. The decoders trust nothing, and the decoded names point into their input. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 #include "slice.h"
 

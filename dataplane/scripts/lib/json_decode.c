@@ -3,7 +3,6 @@
 #include "script_buffer.h"
 #include "script_pace.h"
 #include <lauxlib.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdlib.h>
 

@@ -6,7 +6,6 @@
 #include "script_pace.h"
 #include <lauxlib.h>
 #include <math.h>
-#include <stdbool.h>
 #include <stdio.h>
 
 enum { ELEMENT_STEPS = 3 };

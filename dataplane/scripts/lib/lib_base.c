@@ -4,7 +4,6 @@
 #include "script_pace.h"
 #include <lauxlib.h>
 #include <limits.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 /* ---- compiling ---- */

@@ -2,7 +2,6 @@
 #include "json.h"
 #include <lauxlib.h>
 #include <limits.h>
-#include <stdbool.h>
 #include <stdio.h>
 
 /* The settings are the upvalue of every function in the library. */

@@ -5,7 +5,6 @@
 #include "script_pace.h"
 #include <lauxlib.h>
 #include <limits.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Maximum nesting when packing and when unpacking. Each open table takes a Lua stack slot, so the

@@ -5,7 +5,6 @@
 #include <ctype.h>
 #include <lauxlib.h>
 #include <limits.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 enum { INTEGER_MAX_BYTES = 32, ALIGN_DEFAULT = 8 };

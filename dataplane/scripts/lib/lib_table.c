@@ -4,7 +4,6 @@
 #include "script_pace.h"
 #include <lauxlib.h>
 #include <lualib.h>
-#include <stdbool.h>
 
 /* Costs for script_pace(): moving an element, and a comparison with its overhead. */
 enum { MOVE_STEPS = 2, COMPARE_STEPS = 10 };

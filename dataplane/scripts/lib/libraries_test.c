@@ -5,7 +5,6 @@
 #include <stddef.h>
 #include <cmocka.h>
 #include <lauxlib.h>
-#include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
 #include "check.h"

@@ -7,7 +7,6 @@
 #pragma once
 #include "script_buffer.h"
 #include <lua.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 struct pattern_capture {

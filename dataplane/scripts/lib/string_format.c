@@ -4,7 +4,6 @@
 #include "script_pace.h"
 #include <ctype.h>
 #include <lauxlib.h>
-#include <stdbool.h>
 #include <stdio.h>
 
 enum {

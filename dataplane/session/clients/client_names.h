@@ -6,7 +6,6 @@
  * Owner: the lcore of the session. Bound: CLIENT_NAMES_SHARED shared records per lcore. Other
  * clients have a private record, which counts as their memory. */
 #pragma once
-#include <stdbool.h>
 #include <stddef.h>
 #include "slice.h"
 

@@ -13,7 +13,6 @@
  * Owner: the lcore of the clients. Bound: a chunk lives while a queue refers to it. It is twice as
  * large as the source's previous one, up to FANOUT_CHUNK_BYTES, or holds one message. */
 #pragma once
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include "slice.h"

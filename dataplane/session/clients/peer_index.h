@@ -4,7 +4,6 @@
  * connecting costs nothing, and neither does a node that never gets such a command. An indexed
  * session takes about 48 bytes until it is freed. Owner: the lcore. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 #include "chain_table.h"
 #include "slice.h"

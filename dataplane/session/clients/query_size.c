@@ -1,6 +1,8 @@
 #include "query_size.h"
 #include "grow_toward.h"
 
+#include <stdckdint.h>
+
 #define SIZE_FIRST 512
 /* A buffer that must grow receives a long command or a pipeline. This holds one burst of either
  * (session_input.c), so that the bytes do not move again for every few segments. */
@@ -32,7 +34,7 @@ static uint64_t later_args_bytes(const struct resp_parser *p, uint64_t limit)
     if (seen == 0)
         return 0;
     uint64_t each = (bytes + bytes / 2) / seen, total;
-    if (__builtin_mul_overflow(each, later, &total) || total > limit)
+    if (ckd_mul(&total, each, later) || total > limit)
         return limit;
     return total;
 }

@@ -21,7 +21,7 @@
 #define TRASH_PIECE 256 /* some 20 µs */
 #define SUBSCRIPTIONS_PIECE 128
 
-_Static_assert(sizeof(struct session) <= 160, "a size of jemalloc's");
+static_assert(sizeof(struct session) <= 160, "a size of jemalloc's");
 
 struct session_list *session_list_new(void)
 {

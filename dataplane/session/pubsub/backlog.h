@@ -12,7 +12,6 @@
  * Owner: the sending lcore. Memory ordering: the counters are relaxed, and order nothing. */
 #pragma once
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include "metrics.h"

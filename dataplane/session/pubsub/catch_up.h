@@ -14,7 +14,6 @@
  *
  * Private to session/. Owner: the subscribers' lcore. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 
 struct publication;

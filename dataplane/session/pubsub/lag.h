@@ -16,7 +16,6 @@
  * the queue empty because of that also finds input_fd cleared when it loads it again. */
 #pragma once
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 struct worker;
@@ -32,15 +31,15 @@ struct lag_forwarded {
 };
 
 struct lag {
-    _Alignas(64) _Atomic(uint64_t) served_us; /* start of the last finished iteration; r: any */
-    _Atomic(uint64_t) horizon_us;             /* r: any */
-    _Atomic(uint64_t) idle_us;                /* a prober found no input at this time; w: any */
+    alignas(64) _Atomic(uint64_t) served_us; /* start of the last finished iteration; r: any */
+    _Atomic(uint64_t) horizon_us;            /* r: any */
+    _Atomic(uint64_t) idle_us;               /* a prober found no input at this time; w: any */
     /* While the lcore holds no unserved input, 1 + a descriptor that is readable when some has
      * arrived. Otherwise 0. r: any. */
     _Atomic(int) input_fd;
 
-    _Alignas(64) uint64_t received_us; /* all packets from before this time have been received */
-    uint64_t queue_mark_us;            /* the next received_us, if the queue does not drain */
+    alignas(64) uint64_t received_us; /* all packets from before this time have been received */
+    uint64_t queue_mark_us;           /* the next received_us, if the queue does not drain */
     uint32_t queue_rounds;
     uint64_t turn_us, last_turn_us;    /* the input from before it belongs to this, the last turn */
     struct lag_forwarded forwarded[2]; /* the newer, the older */

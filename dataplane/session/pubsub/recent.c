@@ -14,12 +14,12 @@ struct recent_block {
     _Atomic(uint64_t) newest_us;
     struct recent_block *unlinked_next;
     size_t size;
-    _Alignas(struct recent_message) uint8_t bytes[];
+    alignas(struct recent_message) uint8_t bytes[];
 };
 
 static size_t message_size(size_t channel_len, size_t message_len)
 {
-    const size_t align = _Alignof(struct recent_message);
+    const size_t align = alignof(struct recent_message);
     return (sizeof(struct recent_message) + channel_len + message_len + align - 1) / align * align;
 }
 

@@ -16,7 +16,6 @@
  * the messages are kept also holds up grace periods. */
 #pragma once
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -27,8 +26,8 @@ struct worker;
 #define RECENT_BYTES_MAX (16u << 20)
 
 struct recent {
-    _Alignas(64) _Atomic(uint64_t) newest_us; /* the time of the last message */
-    _Atomic(uint64_t) missing_us;             /* of the last one that could not be kept */
+    alignas(64) _Atomic(uint64_t) newest_us; /* the time of the last message */
+    _Atomic(uint64_t) missing_us;            /* of the last one that could not be kept */
     _Atomic(struct recent_block *) first;
     _Atomic(uint32_t) readers; /* w: any */
     /* The rest is private to the owner. Without a clock it keeps nothing, as on a node with one

@@ -30,7 +30,6 @@
  *   all keys.
  * - The bytes held for a client until its command ends, with the same effect. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 #include "keyspace.h"
 #include "session.h"

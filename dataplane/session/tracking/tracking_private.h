@@ -56,7 +56,7 @@ struct tracked_key {
     uint8_t len;            /* UINT8_MAX: a size_t with the length precedes the name */
     uint8_t name[];
 };
-_Static_assert(sizeof(struct tracked_key) == 48, "a name of 16 bytes fits the size class of 64");
+static_assert(sizeof(struct tracked_key) == 48, "a name of 16 bytes fits the size class of 64");
 
 /* Records that a further client has read a key. */
 struct interest {
@@ -124,8 +124,8 @@ struct tracking {
     struct qsbr_grace *grace; /* until it passes, other lcores may still read the lost slots */
     uint32_t slots_left;      /* the slots below this number have not been scanned yet */
     bool (*slot_is_lost)(const struct worker *w, uint16_t slot);
-    _Atomic(uint64_t) client_count, item_count;   /* w: the lcore, r: INFO */
-    _Alignas(64) _Atomic(size_t) in_flight_bytes; /* of mail to this lcore; w: any */
+    _Atomic(uint64_t) client_count, item_count;  /* w: the lcore, r: INFO */
+    alignas(64) _Atomic(size_t) in_flight_bytes; /* of mail to this lcore; w: any */
     _Atomic(bool) overflowed; /* the backlog is full; a mail to invalidate all keys is in flight */
 };
 

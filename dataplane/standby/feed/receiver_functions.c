@@ -133,7 +133,7 @@ static void tolerant_run(struct call *c)
 
 static void change_queue(struct receiver *r, const struct function_library *f, bool loads)
 {
-    static _Thread_local struct command tolerant[2];
+    static thread_local struct command tolerant[2];
     const struct slice argv[] = {WORD("FUNCTION"), WORD(loads ? "LOAD" : "DELETE"),
                                  loads ? code_of(f) : function_library_name(f)};
     const struct resp_command m = {.argv = argv, .argc = count_of(argv)};

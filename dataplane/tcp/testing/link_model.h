@@ -2,7 +2,6 @@
  * kernels (real time, bench/lib/link_relay.c). Pure: the caller passes the time and the random
  * generator. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 #include "rng.h"
 

@@ -3,7 +3,6 @@
  * handshakes, window growth and long recoveries. The fuzzer's input selects the losses and the
  * RTT. */
 #pragma once
-#include <stdbool.h>
 #include "tcp_engine.h"
 #include "test_port.h"
 

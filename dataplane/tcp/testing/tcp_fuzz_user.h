@@ -1,6 +1,5 @@
 /* The fuzzer's application: it reads, writes and closes at any time, on one stream at a time. */
 #pragma once
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include "stream.h"

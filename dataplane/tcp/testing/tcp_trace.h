@@ -1,6 +1,5 @@
 /* Parsing and printing of trace lines (traces/README.md). */
 #pragma once
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include "tcp_options.h"

@@ -2,7 +2,6 @@
  * given RTT, a bottleneck with an unlimited queue, and selected lost or delayed segments. Pure;
  * sequence numbers and times are those of the trace. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 #include "tcp_options.h"
 

@@ -1,5 +1,6 @@
 #include "bloom.h"
 #include <math.h>
+#include <stdckdint.h>
 #include <stdlib.h>
 #include "mem.h"
 #include "murmur.h"
@@ -219,7 +220,7 @@ static enum bloom_result add_to_new(struct bloom *b, struct bloom_hash hash,
 {
     const struct bloom_part *last = &b->parts[b->count - 1];
     uint64_t capacity, before = b->bits_mem_bytes;
-    if (__builtin_mul_overflow(last->capacity, b->expansion, &capacity))
+    if (ckd_mul(&capacity, last->capacity, b->expansion))
         return BLOOM_TOO_LARGE;
     if (undo_logs_any() && undo_log_of(b))
         undo_log_add(undo_log_of(b), &(struct undo_step){.undo = growth_undo, .number = b->count});

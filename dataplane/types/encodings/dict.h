@@ -10,7 +10,6 @@
  *
  * Owner: the holder of the object's lock. Functions that take a const dict write nothing to it. */
 #pragma once
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include "frozen_mark.h"

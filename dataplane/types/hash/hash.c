@@ -8,7 +8,7 @@
 #include "listpack_pairs.h"
 #include "pair_times.h"
 
-_Static_assert(DICT_EXPIRY_NONE == EXPIRY_NONE, "expiry times are passed on unchanged");
+static_assert(DICT_EXPIRY_NONE == EXPIRY_NONE, "expiry times are passed on unchanged");
 
 /* Bytes that a listpack adds to a field and its value. */
 #define PAIR_OVERHEAD_MAX 20

@@ -140,7 +140,7 @@ static void assert_model(const struct model *m, const struct hash *h)
 /* Returns an empty hash in a static entry of that size. */
 static struct hash *hash_embedded(size_t bytes)
 {
-    static _Alignas(8) uint8_t entry[EMBEDDED_ROOM_MAX];
+    static alignas(8) uint8_t entry[EMBEDDED_ROOM_MAX];
     uint8_t *block = embedded_init(entry, 0, bytes);
     embedded_set(block, FORM_LISTPACK, LISTPACK_EMPTY_BYTES);
     listpack_init(block);

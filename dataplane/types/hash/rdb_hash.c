@@ -1,6 +1,8 @@
 #include "rdb_hash.h"
 #include "listpack_pairs.h"
 
+#include <stdckdint.h>
+
 #define TTL_COST 64 /* the additional cost of a field that may have a TTL */
 
 static enum rdb_result read_time(struct rdb_reader *r, uint64_t *value)
@@ -51,8 +53,7 @@ static bool when_of(const struct rdb_timed *t, uint64_t time, int64_t *when_ms)
         return true;
     if (t->has_base)
         time--;
-    return time <= INT64_MAX &&
-           !__builtin_add_overflow((int64_t)time, (int64_t)t->base_ms, when_ms);
+    return time <= INT64_MAX && !ckd_add(when_ms, (int64_t)time, (int64_t)t->base_ms);
 }
 
 static enum rdb_result read_field(struct rdb_decoder *d, struct rdb_reader *r)
@@ -172,7 +173,7 @@ struct rdb_kind rdb_hash_kind(const struct rdb_value *v)
 
 bool rdb_hash_write(struct rdb_encoder *e, struct rdb_writer *w)
 {
-    _Static_assert(EXPIRY_NONE == -1, "Valkey's value for a field without a TTL");
+    static_assert(EXPIRY_NONE == -1, "Valkey's value for a field without a TTL");
     if (e->type == RDB_HASH_LISTPACK)
         return rdb_encoder_block(e);
     int64_t first_ms = e->type == RDB_HASH_TTL ? first_expiry_ms(&e->value) : 0;

@@ -8,7 +8,7 @@
 #include "testing/json_check.h"
 
 static struct rng rng;
-static _Thread_local unsigned fails_in; /* allocations until one fails; 0: none does */
+static thread_local unsigned fails_in; /* allocations until one fails; 0: none does */
 
 void *__real_malloc(size_t size);
 void *__wrap_malloc(size_t size);

@@ -2,7 +2,7 @@
 #include <stdlib.h>
 #include "mem.h"
 
-_Thread_local int64_t json_node_balance_bytes;
+thread_local int64_t json_node_balance_bytes;
 
 /* A node takes its whole size class, so that it can grow within it. */
 static size_t allocation_bytes(size_t size)

@@ -80,7 +80,7 @@ static inline struct json_node *json_node_hold(struct json_node *n)
 
 /* The bytes of the nodes that this thread has allocated, less those that it has freed. Its change
  * between two yields belongs to one operation. */
-extern _Thread_local int64_t json_node_balance_bytes;
+extern thread_local int64_t json_node_balance_bytes;
 
 /* Frees a node without dropping its children. n may be NULL. */
 void json_node_free(struct json_node *n);

@@ -31,7 +31,7 @@ struct json_work {
     uint8_t *free_at;
     size_t free_bytes, scratch_bytes, node_bytes;
     char message[160];
-    _Alignas(8) uint8_t first_block[6144];
+    alignas(8) uint8_t first_block[6144];
 };
 
 extern const char JSON_NO_MEMORY[], JSON_TOO_LARGE[];

@@ -15,7 +15,6 @@
  * Values that are written must not lie in the list itself. Changes that cannot get memory return
  * false and leave the elements as they were; mem_bytes may differ, except after a push. */
 #pragma once
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include "frozen_mark.h"

@@ -211,7 +211,7 @@ static enum rdb_result read_module(struct rdb_decoder *d, struct rdb_reader *r)
 
 static const char *module_what(const struct rdb_decoder *d)
 {
-    static _Thread_local char text[80];
+    static thread_local char text[80];
     char name[RDB_MODULE_NAME_SIZE];
     if (d->loader->module)
         return d->loader->rows->what;

@@ -6,7 +6,6 @@
  * has arrived only, and the value is built aside; an invalid one is thrown away. Owner: one thread;
  * a value that is encoded must not change until that has ended. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 #include "bigstr.h"
 #include "object_type.h"

@@ -7,7 +7,6 @@
  * Owner: the holder of the key's lock. The state counts its own memory and is never moved by
  * defragmentation, because its records are short-lived. It is not covered by the undo log. */
 #pragma once
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include "ordered_map.h"

@@ -2,7 +2,7 @@
 #include <stdlib.h>
 #include "check.h"
 
-_Static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "see union zset_row");
+static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "see union zset_row");
 
 #define FIRST_CHUNK_BYTES (sizeof(union zset_row) << ZSET_CHUNK_BITS)
 

@@ -2,7 +2,6 @@
  * calls. odd_kernel.py selects the faults through the file that ODD_KERNEL names. */
 #include <errno.h>
 #include <fcntl.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>

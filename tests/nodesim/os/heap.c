@@ -2,6 +2,7 @@
  * frees and leaks, and keeps the shadow memory (shadow.c). Guard bytes and patterns reveal reads of
  * uninitialised memory, and invalid writes by libraries, which are not instrumented. */
 #include <sys/mman.h>
+#include <stdckdint.h>
 #include "kernel.h"
 
 #define FIRST_ADDRESS (1ull << 37)
@@ -24,7 +25,7 @@ struct block {
     void *callers[CALLERS]; /* of its allocation, or of its free() */
     uint32_t bytes, state;
     uint16_t class, aligned;
-    _Alignas(16) unsigned char data[];
+    alignas(16) unsigned char data[];
 };
 
 struct heap {
@@ -244,7 +245,7 @@ void *os_malloc(size_t bytes)
 
 void *os_calloc(size_t count, size_t size)
 {
-    size_t bytes = __builtin_mul_overflow(count, size, &bytes) ? SIZE_MAX : bytes;
+    size_t bytes = ckd_mul(&bytes, count, size) ? SIZE_MAX : bytes;
     return allocate(bytes, false, true);
 }
 

@@ -62,7 +62,7 @@ struct thread *thread_new(struct process *p, void *(*run)(void *arg), void *arg)
 bool thread_await(bool (*condition)(void *arg), void *arg, uint64_t deadline_ns);
 void process_notify(struct process *p);
 /* Leaves the current thread for good. */
-_Noreturn void thread_leave(void);
+[[noreturn]] void thread_leave(void);
 /* Accounts for a system call, and may run other threads first. */
 void system_call(void);
 void trace_add(const void *bytes, size_t len);
@@ -105,8 +105,8 @@ struct image {
 struct image *image_reset(unsigned slot);
 void *image_symbol(const struct image *image, const char *name);
 /* Fails the run with the stack of the current thread. */
-_Noreturn void process_crash(const char *kind);
-_Noreturn void process_crash_with(const char *kind, const char *details);
+[[noreturn]] void process_crash(const char *kind);
+[[noreturn]] void process_crash_with(const char *kind, const char *details);
 /* Appends the function, file and line of each address. */
 void image_describe(const struct image *image, struct text *to, void *const *addresses, int count);
 
@@ -121,7 +121,7 @@ bool allocation_fails(void);
 /* Fails the run if a block is allocated that the program's variables do not lead to. */
 void heap_check_leaks(struct process *p);
 /* Fails the run, and describes the block at that address. */
-_Noreturn void heap_access_fail(const char *kind, const void *memory, size_t bytes);
+[[noreturn]] void heap_access_fail(const char *kind, const void *memory, size_t bytes);
 
 /* ---- shadow.c ---- */
 

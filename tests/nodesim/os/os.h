@@ -5,7 +5,6 @@
  * replaces the library function NAME in a process; the scenario's threads may call them too.
  * Times are in nanoseconds. Sizes are small and fixed, and exceeding one fails the run. */
 #pragma once
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 #include "rng.h"
@@ -151,7 +150,7 @@ extern void (*on_bus_message)(const struct host *from, const struct host *to,
 /* Receives each line that a process prints. */
 void on_output(const char *name, const char *line);
 /* Ends the run. `kind` is the same for all failures of one check. */
-_Noreturn void fail(const char *kind, const char *format, ...)
+[[noreturn]] void fail(const char *kind, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 
 /* A hash of every context switch and of all bytes that were sent, written or printed. */
