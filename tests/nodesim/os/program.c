@@ -30,7 +30,7 @@ static const char pure[] =
     "fm[aio]* frexp ldexp llround log log10 modf pow sqrt _ZSt8to_chars* crc64_* lzf_* __mem*_chk "
     "__xpg_strerror_r __isoc*_strto* fseek ftell redisReader* freeReplyObject per_lcore_* "
     "_ZSt10from_chars* rte_eth_fp_ops LZ4_initStream LZ4_*_continue "
-    "pcre2_* rint round "
+    "pcre2_* ceil* rint round trunc "
     "rte_mempool_ops_table rte_ring_init rte_ring_get_memsize* rte_net_crc_* rte_log_register*";
 
 /* Calls that have no effect on what is simulated, and report success. */
