@@ -13,6 +13,7 @@
 #include <sys/eventfd.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
 #include <rte_eal.h>
@@ -210,7 +211,21 @@ static void test_a_pool_that_another_lcore_frees(void **state)
     rte_pktmbuf_free_bulk(all, got);
 }
 
-/* docs/internals/dataplane-rules.md, 6, before any TAP port: no real-time signal is left for its driver. */
+/* Asks the kernel, because AddressSanitizer's sigaction() reports no handler for SIGRTMAX. */
+static bool signal_has_default_action(int signo)
+{
+    struct {
+        void (*handler)(int);
+        unsigned long flags;
+        void (*restorer)(void);
+        uint64_t mask;
+    } action;
+    assert_int_equal(syscall(SYS_rt_sigaction, signo, NULL, &action, sizeof(action.mask)), 0);
+    return action.handler == SIG_DFL;
+}
+
+/* docs/internals/dataplane-rules.md, 6, before any TAP port: no real-time signal is left for its
+ * driver. */
 static void test_signals(void **state)
 {
     struct sigaction now;
@@ -218,10 +233,8 @@ static void test_signals(void **state)
     assert_true(now.sa_handler == SIG_IGN);
     assert_int_equal(sigaction(SIGPIPE, NULL, &now), 0);
     assert_true(now.sa_handler == SIG_IGN);
-    for (int signo = SIGRTMIN; signo <= SIGRTMAX; signo++) {
-        assert_int_equal(sigaction(signo, NULL, &now), 0);
-        assert_true(now.sa_handler != SIG_DFL);
-    }
+    for (int signo = SIGRTMIN; signo <= SIGRTMAX; signo++)
+        assert_false(signal_has_default_action(signo));
 }
 
 static bool folder_exists(const char *name)
