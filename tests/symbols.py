@@ -8,13 +8,15 @@ library silently calls our function instead of its own."""
 import os
 import re
 import shlex
+import shutil
 import subprocess
 import sys
 
 
 def defined(paths):
     """Maps each global symbol of these objects and archives to its file. Names with a dot are the compiler's."""
-    table = subprocess.run(["nm", "--defined-only", "--extern-only", "--portability", "--print-file-name", *paths],
+    nm = shutil.which("gcc-nm") or "nm"  # only with GCC's plug-in does it read objects for link-time optimisation
+    table = subprocess.run([nm, "--defined-only", "--extern-only", "--portability", "--print-file-name", *paths],
                            stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True, check=True).stdout
     return {name: path for path, name in re.findall(r"^(.*): (\w+) \w ", table, re.M)}
 
