@@ -20,8 +20,18 @@
 #define GET_OTHER "*2\r\n$3\r\nGET\r\n$1\r\nk\r\n"
 #define SEND(peer, text) peer_send(peer, text, sizeof(text) - 1)
 #define ROUNDS 20
+#define UNHURRIED_FACTOR 2000
 
-static bool shifts_refused;
+static bool shifts_refused, unhurried;
+
+/* Stretches the time limit of an iteration. If it passes within a client's commands, the remaining
+ * ones are judged by themselves, and a last INCR then needs a shift. */
+uint64_t __real_clock_tsc_hz(void);
+uint64_t __wrap_clock_tsc_hz(void);
+uint64_t __wrap_clock_tsc_hz(void)
+{
+    return __real_clock_tsc_hz() * (unhurried ? UNHURRIED_FACTOR : 1);
+}
 
 bool __real_ks_shift_try(struct ks *ks, unsigned place, uint64_t now);
 bool __wrap_ks_shift_try(struct ks *ks, unsigned place, uint64_t now);
@@ -50,10 +60,12 @@ static void other_clients_are_served_meanwhile(void **state)
 {
     struct peer *writer = peer_open(*state), *other = peer_open(*state);
     PEER_SAYS(other, "SET k 1\r\n", "+OK\r\n");
+    unhurried = true;
     SEND(writer, INCR GET INCR SET_OTHER GET_OTHER INCR GET);
     PEER_SAYS(other, GET GET_OTHER, "$-1\r\n$1\r\n1\r\n");
     /* A client with few writes to the slot only takes its lock. */
     PEER_SAYS(other, GET_OTHER GET_OTHER GET_OTHER INCR, "$1\r\n1\r\n$1\r\n1\r\n$1\r\n1\r\n:1\r\n");
+    unhurried = false;
     peer_rounds(writer, ROUNDS);
     assert_int_equal(peer_received(writer), 0);
     shifts_refused = false;

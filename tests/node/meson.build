@@ -10,7 +10,7 @@ if cmocka.found()
     env: drivers_test_env, suite: 'unit', is_parallel: false, priority: -10, timeout: 120)
   test('node/hot',
     executable('hot_test', 'hot_test.c', 'node_fixture.c', link_with: drivers_test_lib,
-      link_args: ['-Wl,--wrap=ks_shift_try,--wrap=ks_hot_idle'],
+      link_args: ['-Wl,--wrap=ks_shift_try,--wrap=ks_hot_idle,--wrap=clock_tsc_hz'],
       dependencies: [lcore_dep, drivers_dep, dpdk_headers, dpdk_link_dep, cmocka]),
     env: drivers_test_env, suite: 'unit', is_parallel: false, priority: -10, timeout: 120)
   test('node/lcores',
