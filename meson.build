@@ -70,6 +70,8 @@ if cc.get_id() == 'gcc'
 elif cc.get_id() == 'clang'
   # CHECK(!"text") is how the code aborts with a message.
   add_project_arguments('-Wno-string-conversion', language: 'c')
+  # Enumerations also name numbers, such as offsets and sizes, which the code adds and multiplies.
+  add_project_arguments('-Wno-enum-enum-conversion', '-Wno-enum-float-conversion', language: 'c')
 endif
 
 # The optimised build links the node and the benchmarks with LTO (ADR 6). If it has tests, its objects also contain

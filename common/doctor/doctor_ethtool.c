@@ -66,8 +66,9 @@ static unsigned query_speed_max(int fd, struct ifreq *request)
     if (!ethtool_ioctl(fd, request, &s) || s.head.link_mode_masks_nwords >= 0 ||
         s.head.link_mode_masks_nwords < -WORDS)
         return 0;
-    s.head = (struct ethtool_link_settings){
-        .cmd = ETHTOOL_GLINKSETTINGS, .link_mode_masks_nwords = -s.head.link_mode_masks_nwords};
+    s.head = (struct ethtool_link_settings){.cmd = ETHTOOL_GLINKSETTINGS,
+                                            .link_mode_masks_nwords =
+                                                (int8_t)-s.head.link_mode_masks_nwords};
     if (!ethtool_ioctl(fd, request, &s))
         return 0;
     for (size_t i = 0; i < count_of(modes); i++)
