@@ -10,6 +10,7 @@ excluded=(
   keyspace/huge_pages      # madvise(), which qemu-user ignores
   keyspace/ks_memory       # the same
   cluster/nodes_file       # ptrace()
+  main/watchdog            # a thread that can be stopped without holding a lock of qemu-user itself
   drivers/port_tap         # the socket option PACKET_IGNORE_OUTGOING
   lab/out_of_memory_copies # a data limit that spares qemu itself
   lab/vlan                 # slotwire-guard
