@@ -14,7 +14,7 @@ declare -A platforms=(
   [debian13]='trixie amd64 gcc'
   [optimised]='trixie amd64 gcc -Dbuildtype=release -Dtests=disabled'
   [sid]='sid amd64 gcc'
-  [clang]='bookworm amd64 clang-22'
+  [clang]='trixie amd64 clang-22'
   [arm64]='bookworm arm64 gcc -Dany_compiler=true' # GCC 16 is not packaged as a cross compiler
 )
 # The platform "optimised" is part of the full tier. Its node is built like an installed one, with LTO, and it runs these
