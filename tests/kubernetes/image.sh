@@ -45,7 +45,7 @@ prepare_released() {
   else
     release_build $release build.ninja # for the sources
   fi
-  SLOTWIRE_BINARY=$binary "$source/scripts/package" "$work/package"
+  SLOTWIRE_BINARY=$binary with_debian_tools "$source/scripts/package" "$work/package"
   mv "$work"/package/*.deb "$work/slotwire.deb"
   cp "$source/configs/container/kubernetes-cluster.yaml" "$images/released.yaml"
 }

@@ -8,6 +8,13 @@ previous_needs=(liblua5.1-0) # beyond the dependencies of the current package
 
 in_git() { git -c safe.directory='*' -C "$root" "$@"; }
 
+# with_debian_tools COMMAND...: earlier releases were written for Debian's own GCC, and their scripts/package expects
+# Debian's libstdc++ to be found first.
+with_debian_tools() {
+  need_packages gcc
+  CC=/usr/bin/gcc LD_LIBRARY_PATH=/usr/lib/$(/usr/bin/gcc -print-multiarch) "$@"
+}
+
 release_can_be_built() {
   pkg-config --max-version=22.12 libdpdk && in_git cat-file -e "$1" && return 0
   say "skipping the upgrade from $1, whose build needs the git history and DPDK 22.11"
@@ -21,7 +28,8 @@ release_build() {
     rm -rf "$source"
     mkdir -p "$source"
     in_git archive "$1" | tar -x -C "$source"
-    meson setup "$source/build" "$source" -Dtests=disabled -Dlto=false -Doptimization=0 -Dwerror=false > /dev/null
+    with_debian_tools meson setup "$source/build" "$source" -Dtests=disabled -Dlto=false -Doptimization=0 -Dwerror=false \
+      > /dev/null
   fi
   ninja -C "$source/build" "${@:2}" > "$source/build.log" || die "cannot build $1: see $source/build.log"
 }
@@ -32,7 +40,7 @@ recent_package() {
   local source=$root/build-package/$recent_release
   release_can_be_built $recent_release || return 0
   release_build $recent_release main/slotwire bench/slotwire-loadgen
-  SLOTWIRE_BINARY=$source/build/main/slotwire "$source/scripts/package" "$source"
+  SLOTWIRE_BINARY=$source/build/main/slotwire with_debian_tools "$source/scripts/package" "$source"
   cp "$source"/slotwire_*.deb "$1"
 }
 
@@ -58,10 +66,10 @@ previous_package() {
     in_git archive $previous_release | tar -x -C "$source"
     # Its script keeps the options of existing build directories. Optimisation would only take time.
     for level in x86-64-v2 x86-64-v3; do
-      meson setup "$source/build-package/$level" "$source" -Dmarch=x86-64-v2 -Dtests=disabled -Dlto=false \
+      with_debian_tools meson setup "$source/build-package/$level" "$source" -Dmarch=x86-64-v2 -Dtests=disabled -Dlto=false \
         -Doptimization=0 -Ddebug=false -Dwerror=false --prefix=/usr --sysconfdir=/etc --localstatedir=/var > /dev/null
     done
-    "$source/scripts/package" "$source"
+    with_debian_tools "$source/scripts/package" "$source"
   fi
   cp "$package" "$1"
 }
