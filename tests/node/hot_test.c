@@ -24,8 +24,8 @@
 
 static bool shifts_refused, unhurried;
 
-/* Stretches the time limit of an iteration. If it passes within a client's commands, the remaining
- * ones are judged by themselves, and a last INCR then needs a shift. */
+/* Stretches the time limit of an iteration. If the limit expires within a client's pipeline, the
+ * remaining commands are classified separately, and a final INCR then waits for a shift. */
 uint64_t __real_clock_tsc_hz(void);
 uint64_t __wrap_clock_tsc_hz(void);
 uint64_t __wrap_clock_tsc_hz(void)
