@@ -18,6 +18,7 @@ uint64_t os_cpu_counter(void);
 
 /* The scheduler saves and restores this section when it switches threads. */
 #define thread_local __attribute__((section("thread_locals")))
+#define _Thread_local thread_local
 
 #define cpu_relax host_cpu_relax
 #define cpu_counter host_cpu_counter

@@ -120,6 +120,8 @@ static void variables_find(struct image *image)
     const ElfW(Ehdr) *file = (const void *)image->base;
     const ElfW(Phdr) *segment = (const void *)(image->base + file->e_phoff);
     for (unsigned i = 0; i < file->e_phnum; i++, segment++) {
+        if (segment->p_type == PT_TLS)
+            fail("simulator", "%s has thread-local variables that seams.h misses", image_path);
         if (segment->p_type == PT_LOAD && segment->p_flags & PF_W) {
             image->data = image->base + segment->p_vaddr;
             image->data_end = image->data + segment->p_memsz;
