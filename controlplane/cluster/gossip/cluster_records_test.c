@@ -367,6 +367,34 @@ static void an_old_record_does_not_demote_a_downgraded_primary(void **state)
     assert_non_null(entry(5, 3)->records.view.primary_id);
 }
 
+static bool node_4_knows_the_candidate(struct test_net *unused)
+{
+    return node_record_says(entry(4, 3), NODE_RECORD_CANDIDATE);
+}
+
+/* Node 4 is cut off during the election of node 3. Node 5 then restarts, and reaches only node 4.
+ */
+static void the_record_of_a_candidate_does_not_demote_the_winner(void **state)
+{
+    start(3, 6);
+    test_net_disk(net, 3, 200, true);
+    assert_string_equal(test_net_command(net, 3, "failover"), "+OK\r\n");
+    test_net_until(net, 2000, node_4_knows_the_candidate);
+    cuts[4] = ~0u;
+    test_net_run(net, 2000);
+    assert_int_equal(test_net_owner(net, 5, 0), 3);
+    assert_true(node_4_knows_the_candidate(net));
+    test_net_crash(net, 5);
+    cuts[4] = ~(1u << 5);
+    cuts[5] = ~(1u << 4);
+    test_net_restart(net, 5);
+    for (unsigned ms = 0; ms < 5000; ms += 10) {
+        test_net_run(net, 10);
+        assert_int_equal(test_net_owner(net, 5, 0), 3);
+    }
+    assert_true(node_record_says(entry(5, 3), NODE_RECORD_CANDIDATE));
+}
+
 /* The voter's saved vote is repeated when its link returns, but a new epoch needs another save. */
 static void an_only_replica_keeps_its_votes_while_a_link_flaps(void **state)
 {
@@ -395,6 +423,7 @@ int main(void)
         cmocka_unit_test_teardown(keys_of_a_later_import_survive_a_promotion, end),
         cmocka_unit_test(a_relayed_record_does_not_keep_a_slot_that_was_given_away),
         cmocka_unit_test_teardown(an_old_record_does_not_demote_a_downgraded_primary, end),
+        cmocka_unit_test_teardown(the_record_of_a_candidate_does_not_demote_the_winner, end),
         cmocka_unit_test_teardown(an_only_replica_keeps_its_votes_while_a_link_flaps, end),
         cmocka_unit_test_teardown(a_refuted_fail_message_is_ignored, end),
         cmocka_unit_test_teardown(a_fail_message_may_overtake_the_records, end),

@@ -5,6 +5,15 @@
 #include "slot_handover.h"
 #include "sync_ownership.h"
 
+/* Returns true if n wrote its record, that of a replica, before it got its known config epoch. A
+ * node's current epoch is never below its config epoch, and a candidate's is the one to be won. */
+static bool record_precedes_promotion(const struct cluster_node *n, const struct bus_header *h)
+{
+    if (node_record_says(n, NODE_RECORD_CANDIDATE))
+        return h->current_epoch <= n->config_epoch;
+    return h->current_epoch < n->config_epoch;
+}
+
 /* Two links and any number of relays carry a node's news, with no order between them. Old news
  * would revert its role and free its slots. Current news has no smaller record version or current
  * epoch, and no smaller config epoch from a primary, or from a node that gives up slots. A node
@@ -25,8 +34,8 @@ bool cluster_header_is_late(struct cluster *c, struct cluster_node *n, const str
     if (n->doubt_us == 0)
         n->doubt_us = c->now_us;
     /* The last record of a dead or downgraded node can be older than an UPDATE or a promotion, and
-     * never becomes true again. A node's current epoch is never below its config epoch. */
-    bool is_obsolete = is_record && (!h->replica_of || h->current_epoch < n->config_epoch);
+     * never becomes true again. */
+    bool is_obsolete = is_record && (!h->replica_of || record_precedes_promotion(n, h));
     if (c->now_us - n->doubt_us <= cluster_timeout_us(c) || is_obsolete) {
         c->counts.headers_late++;
         return true;
