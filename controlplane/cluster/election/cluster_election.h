@@ -75,6 +75,8 @@ void election_replicas_probe(struct cluster *c);
 bool election_successor_is_known(const struct cluster *c);
 /* Asks the best replica to start a manual failover. */
 void election_step_down(struct cluster *c);
+/* Asks the same replica again, unless this node has received an MFSTART since. */
+void election_step_down_repeat(struct cluster *c);
 cluster_message_handler manual_succeed_take;
 cluster_message_handler manual_long_pause_take;
 /* Writes have stopped by our PAUSE. */

@@ -13,6 +13,7 @@
  * allows it. The replica counts from before MFSTART, so delays are harmless. Valkey can pause for
  * less, so an election also needs a recent PAUSED. */
 #include <stdio.h>
+#include <string.h>
 #include "cluster_election.h"
 #include "lead_verdict.h"
 #include "numbers.h"
@@ -172,7 +173,8 @@ static const char *succession_obstacle(const struct cluster *c)
 {
     if (c->replication.shuts_down)
         return lead_verdict_text(LEAD_SHUTS_DOWN);
-    /* The primary may have restarted since it asked, and would pause its writes for nothing. */
+    /* The primary may have restarted since it asked, and would pause its writes for nothing. One
+     * that is still waiting repeats its request. */
     if (c->stall_end_us != 0 && c->now_us - c->stall_end_us < STALL_BACKLOG_US)
         return "this node has stalled, so the request may be out of date";
     return failover_obstacle(c, LEAD_BY_FAILOVER);
@@ -298,17 +300,31 @@ bool election_successor_is_known(const struct cluster *c)
     return candidates <= 1 || silent == 0;
 }
 
-/* The request is not repeated, and this node's own link may have just been cut. It therefore also
- * uses the link that the successor has opened. */
+/* This node's own link may have just been cut, so the request also uses the link that the successor
+ * has opened. */
+static void succession_request(struct cluster *c, const struct cluster_node *successor)
+{
+    cluster_message_send(c, successor, ELECTION_SUCCEED, slice_str(""));
+    if (successor->inbound && successor->inbound != cluster_link_to(successor))
+        cluster_send_take(c, successor->inbound->id,
+                          cluster_build_module(c, ELECTION_SUCCEED, slice_str("")));
+}
+
 void election_step_down(struct cluster *c)
 {
     const struct cluster_node *successor = election_successor(c);
     if (!successor)
         return;
-    cluster_message_send(c, successor, ELECTION_SUCCEED, slice_str(""));
-    if (successor->inbound && successor->inbound != cluster_link_to(successor))
-        cluster_send_take(c, successor->inbound->id,
-                          cluster_build_module(c, ELECTION_SUCCEED, slice_str("")));
+    memcpy(c->election.asked_successor, successor->id, sizeof(successor->id));
+    succession_request(c, successor);
+}
+
+void election_step_down_repeat(struct cluster *c)
+{
+    const char *id = c->election.asked_successor;
+    const struct cluster_node *successor = id[0] ? cluster_node_find(c, id) : NULL;
+    if (successor && successor->primary == c->self && may_succeed(c, successor))
+        succession_request(c, successor);
 }
 
 /* PAUSED does not name an attempt, so a retry can accept one that preceded its MFSTART. That
@@ -383,6 +399,7 @@ void election_on_mfstart(struct cluster *c, struct cluster_node *sender, cluster
         return;
     }
     cluster_log(c, LOG_LEVEL_WARNING, "Manual failover requested by replica %s.", sender->id);
+    e->asked_successor[0] = 0;
     if (e->pause == PAUSE_NONE) {
         cluster_emit(c, CLUSTER_ACTION_PAUSE);
         e->pause = PAUSE_STOPPING;

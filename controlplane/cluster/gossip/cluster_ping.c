@@ -215,7 +215,6 @@ static void stalled(struct cluster *c)
     for (uint32_t i = 0; i < c->node_count; i++)
         c->nodes[i]->heard = false;
     c->stalled = true;
-    c->stall_end_us = c->now_us;
     c->health_want = true;
 }
 
@@ -226,8 +225,14 @@ bool cluster_stall_pending(const struct cluster *c)
 
 void cluster_stall_notice(struct cluster *c)
 {
-    if (c->tick_due_us == 0 || cluster_stall_pending(c) ||
-        c->event_us <= c->tick_due_us + cluster_timeout_us(c) / 2)
+    if (c->tick_due_us == 0 || c->event_us <= c->tick_due_us)
+        return;
+    uint64_t late_us = c->event_us - c->tick_due_us;
+    bool outlasts_lease = late_us > cluster_timeout_us(c) / 2;
+    uint64_t step_down_us = (c->config.manual_timeout_ms + CLUSTER_STEP_DOWN_MARGIN_MS) * MS;
+    if (outlasts_lease || late_us > step_down_us)
+        c->stall_end_us = c->now_us;
+    if (!outlasts_lease || cluster_stall_pending(c))
         return;
     c->stall_noticed_us = c->tick_due_us;
     stalled(c);

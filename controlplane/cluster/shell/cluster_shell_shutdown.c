@@ -53,6 +53,8 @@ bool cluster_shell_steps_down(struct cluster_shell *s, uint64_t now_us)
         return true;
     if (now_us < s->sync.leaves_until_us && cluster_shell_should_leave(s))
         return true;
+    if (cluster_step_down_repeats(&s->step_down, now_us))
+        cluster_shell_step(s, &(struct cluster_event){.kind = CLUSTER_EVENT_STEP_DOWN_AGAIN});
     return cluster_step_down_waits(&s->step_down, s->following_id[0] != '\0', now_us);
 }
 

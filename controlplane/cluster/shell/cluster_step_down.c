@@ -3,14 +3,14 @@
 #include "config.h"
 #include "log.h"
 
-#define MARGIN_MS 1000 /* after the replica has given up the manual failover */
 /* For the PONGs that announce this node as a replica to be sent. Otherwise the other nodes would
  * list it as a primary without slots until it returns. */
 #define ANNOUNCE_US 100000
+#define REPEAT_US 1000000 /* a replica declines the requests that arrive while it stalls */
 
 static uint64_t wait_ms(void)
 {
-    return (uint64_t)config_get()->cluster_manual_failover_timeout_ms + MARGIN_MS;
+    return (uint64_t)config_get()->cluster_manual_failover_timeout_ms + CLUSTER_STEP_DOWN_MARGIN_MS;
 }
 
 static void on_reply(void *arg)
@@ -45,7 +45,17 @@ bool cluster_step_down_begin(struct cluster_step_down *d, const struct cluster *
         d->until_us = now_us + wait_ms() * 1000;
     else
         log_warning("No failover before the shutdown: cannot open a connection to the replica");
+    d->repeat_us = replica.succeeds ? now_us + REPEAT_US : 0;
     return replica.succeeds;
+}
+
+bool cluster_step_down_repeats(struct cluster_step_down *d, uint64_t now_us)
+{
+    /* The last request must leave time for the election. */
+    if (d->repeat_us == 0 || now_us < d->repeat_us || now_us + REPEAT_US / 2 > d->until_us)
+        return false;
+    d->repeat_us = now_us + REPEAT_US;
+    return true;
 }
 
 bool cluster_step_down_waits(struct cluster_step_down *d, bool follows, uint64_t now_us)
@@ -70,7 +80,7 @@ bool cluster_step_down_waits(struct cluster_step_down *d, bool follows, uint64_t
 
 void cluster_step_down_end(struct cluster_step_down *d)
 {
-    d->until_us = d->probe_until_us = 0;
+    d->until_us = d->probe_until_us = d->repeat_us = 0;
     d->replaced = false;
     replica_query_cancel(&d->query);
 }

@@ -215,8 +215,9 @@ struct cluster {
 
     /* cluster_health.c */
     bool ok, health_want;
-    bool stalled;          /* stood still for longer than the lease; not heard a majority since */
-    uint64_t stall_end_us; /* when the last such stall was noticed; 0: there was none */
+    bool stalled; /* stood still for longer than the lease; not heard a majority since */
+    /* The end of the last stall that outlasted the lease or a step-down; 0: none did. */
+    uint64_t stall_end_us;
     uint64_t first_us, minority_us, ok_not_before_us;
 
     /* cluster_role.c */

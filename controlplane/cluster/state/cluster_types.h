@@ -36,6 +36,8 @@ struct cluster_network {
     uint8_t prefix; /* bits, of 128 */
 };
 #define CLUSTER_ALLOW_MAX 64
+/* A primary that steps down waits this much longer than manual_timeout_ms for its successor. */
+#define CLUSTER_STEP_DOWN_MARGIN_MS 1000
 
 struct cluster_config {
     uint32_t node_timeout_ms;
@@ -126,7 +128,8 @@ enum cluster_event_kind {
     CLUSTER_EVENT_CONFIG,  /* directives changed */
     CLUSTER_EVENT_LOADED,  /* the data set was loaded from disk: slots with keys are looked at */
     CLUSTER_EVENT_MIGRATION,
-    CLUSTER_EVENT_STEP_DOWN, /* asks the replica of cluster_successor_get() to take over */
+    CLUSTER_EVENT_STEP_DOWN,       /* asks the replica of cluster_successor_get() to take over */
+    CLUSTER_EVENT_STEP_DOWN_AGAIN, /* repeats that request, unless a manual failover has begun */
     CLUSTER_EVENT_SITE,
     CLUSTER_EVENT_PROBE_REPLICAS, /* that choice then prefers a replica that has answered since */
 };

@@ -69,6 +69,8 @@ struct election {
      * until the circumstances differ from those at the attempt's start. */
     uint64_t stuck_until_us, circumstances;
     uint64_t probed_us; /* when this primary asked its replicas for their offsets, to step down */
+    /* The replica that it has then asked to take over; empty once a manual failover has begun. */
+    char asked_successor[BUS_NAME_SIZE + 1];
 
     enum manual_state manual;
     uint64_t manual_begin_us, manual_end_us, manual_offset;

@@ -208,6 +208,9 @@ static void event_take(struct cluster *c, const struct cluster_event *event)
     case CLUSTER_EVENT_STEP_DOWN:
         election_step_down(c);
         break;
+    case CLUSTER_EVENT_STEP_DOWN_AGAIN:
+        election_step_down_repeat(c);
+        break;
     case CLUSTER_EVENT_PAUSED:
         election_on_paused(c, event->paused_offset);
         break;
