@@ -321,7 +321,8 @@ static bool has_given_up(const struct sim_node *node, unsigned slot)
     return owner && strcmp(owner, node->id) != 0;
 }
 
-/* Invariant 6: a claim with a lower epoch never changes who owns a slot. */
+/* Invariant 6: only a claim with a greater epoch changes who owns a slot. A primary may also give
+ * up its own slots in a tie, unless it was elected in that epoch. */
 void sim_check_view(struct sim_node *node, const struct cluster_view *view)
 {
     struct sim *sim = node->sim;
@@ -336,7 +337,10 @@ void sim_check_view(struct sim_node *node, const struct cluster_view *view)
             continue;
         }
         uint64_t epoch = known_epoch(node, owner);
-        if (before >= 0 && before != (int)owner->index && epoch <= j->owner_epochs[shard])
+        bool yields_tie = before == (int)node->index && epoch == j->owner_epochs[shard] &&
+                          epoch != j->elected_epoch;
+        if (before >= 0 && before != (int)owner->index && epoch <= j->owner_epochs[shard] &&
+            !yields_tie)
             sim_fail(sim,
                      "(6) node %u gives the slots of shard %u from %d (epoch %llu) to %u (%llu)",
                      node->index, shard, before, (unsigned long long)j->owner_epochs[shard],
@@ -405,9 +409,11 @@ static bool took_epoch_unheard(const struct sim_node *node)
     return j->elected_epoch != epoch && (!j->has_shown || j->shown.config_epoch != epoch);
 }
 
-/* The tie goes to either primary, also if the replaced one does not serve yet. */
+/* In Redis the tie goes to either primary, also if the replaced one does not serve yet. */
 static void unheard_tie_note(struct sim *sim, const struct sim_node *node, unsigned shard)
 {
+    if (!node->is_stock)
+        return;
     if (!node->running || !owns_shard(node, shard) || !took_epoch_unheard(node))
         return;
     for (const struct sim_node *other = sim->nodes; other < sim->nodes + sim->count; other++)
@@ -427,6 +433,9 @@ static void check_servers(struct sim *sim, unsigned shard)
         /* One that has just been demoted may serve until its lcores have seen it. */
         if (!node->running || !sim_node_is_primary(node) || !sim_shell_serves(node, 0, slot))
             continue;
+        if (first && (took_epoch_unheard(first) || took_epoch_unheard(node)) &&
+            sim_node_config_epoch(first) == sim_node_config_epoch(node))
+            sim->check->contested |= 1u << shard;
         if (first && !(sim->check->contested >> shard & 1) &&
             sim_node_config_epoch(first) == sim_node_config_epoch(node))
             sim_fail(sim, "(12) nodes %u and %u serve slot %u in the same epoch", first->index, i,

@@ -75,7 +75,10 @@ static void run_tie(struct sim *sim)
     sim_run(sim, 100 * MS);
     sim_node_command(&sim->nodes[SHARD], "bumpepoch");
     serves_again(sim, SHARD, SHARD, 5 * SECOND);
+    int successor = server(sim, SHARD, SHARD);
     all_well(sim);
+    if (server(sim, SHARD, -1) != successor)
+        sim_fail(sim, "the replaced primary has won its slots back");
 }
 
 /* valkey#974: the same, and the old primary restarts before it hears of it. */
@@ -429,6 +432,7 @@ static void run_calm_restarted(struct sim *sim)
 
 static const struct scenario scenarios[] = {
     {"tie", "an unasked epoch ties with an elected one", 6, 3, 0, 1000, run_tie},
+    {"tie-mixed", "the same, and a stock node is elected", 6, 3, 0x0a, 1000, run_tie},
     {"old-primary", "an old primary comes back", 6, 3, 0, 1000, run_old_primary},
     {"import", "an import's epoch meets a failover's", 6, 3, 0, 1000, run_import},
     {"bump-and-die", "a primary takes a new epoch and dies", 6, 3, 0, 1000, run_bump_and_die},

@@ -133,6 +133,9 @@ void cluster_self_tick(struct cluster *c);
 void cluster_self_init(struct cluster *c, bool is_new);
 
 /* ---- cluster_epoch.c ---- */
+/* Call this on news that n is a primary in that config epoch, before n is updated. Sets tied_epoch
+ * if n is a replica of this node, and this node has taken the same epoch without a vote. */
+void cluster_epoch_tie_note(const struct cluster *c, struct cluster_node *n, uint64_t epoch);
 /* Takes the epochs and the arbiter role from a header or a record. */
 void cluster_epoch_take(struct cluster *c, struct cluster_node *n, const struct bus_header *h);
 /* The same, and the sender's offset and abilities. */

@@ -1,6 +1,20 @@
 #include <string.h>
 #include "cluster_core.h"
 
+/* A late message of a former primary must not count, and has no new epoch. */
+void cluster_epoch_tie_note(const struct cluster *c, struct cluster_node *n, uint64_t epoch)
+{
+    if (n->primary == c->self && epoch > n->config_epoch && epoch == c->self->config_epoch)
+        n->tied_epoch = epoch;
+}
+
+/* The epochs of replicas are not saved. After a start, a relayed record of this node's predecessor
+ * can therefore seem new. That predecessor had been in a minority. */
+static bool may_be_predecessor(const struct cluster_node *n)
+{
+    return n->data_received_us == 0 && node_record_says(n, NODE_RECORD_IN_DOUBT);
+}
+
 /* The decoders have refused epochs of 2^63 and above. */
 void cluster_epoch_take(struct cluster *c, struct cluster_node *n, const struct bus_header *h)
 {
@@ -9,6 +23,8 @@ void cluster_epoch_take(struct cluster *c, struct cluster_node *n, const struct 
         c->pong_want = CLUSTER_WANT_NOW;
         cluster_persist_soon(c);
     }
+    if (!h->replica_of && !may_be_predecessor(n))
+        cluster_epoch_tie_note(c, n, h->config_epoch);
     /* A demoted primary shows its successor's epoch, with which its slots could not be claimed. */
     bool is_demoted = h->replica_of && node_has_slots(n);
     if (h->config_epoch > n->config_epoch && !is_demoted) {

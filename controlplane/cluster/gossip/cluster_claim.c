@@ -19,6 +19,18 @@ struct claim {
     bool barred;                            /* in part, by the record of a synchronous shard */
 };
 
+/* With equal epochs the owner keeps its slots, unless it is this node and the claimant is its
+ * successor. The order of their IDs would otherwise decide, and could undo the failover. In a
+ * synchronous shard the terms decide instead, because the claimant may lack acknowledged writes. */
+static bool outranks(const struct cluster *c, const struct claim *claim,
+                     const struct cluster_node *owner)
+{
+    if (claim->epoch != owner->config_epoch)
+        return claim->epoch > owner->config_epoch;
+    bool is_successor = claim->epoch != 0 && claim->epoch == claim->claimant->tied_epoch;
+    return owner == c->self && is_successor && !cluster_sync_on(c);
+}
+
 static void slot_claimed(struct cluster *c, struct claim *claim, unsigned slot)
 {
     struct cluster_node *owner = cluster_slot_node(c, slot);
@@ -39,7 +51,7 @@ static void slot_claimed(struct cluster *c, struct claim *claim, unsigned slot)
     if (owner && owner == claim->our_primary &&
         handover_defends(c, claim->claimant, claim->epoch, slot))
         return;
-    if (owner && owner->config_epoch >= claim->epoch && !bus_slot_get(c->unclaimed, slot))
+    if (owner && !outranks(c, claim, owner) && !bus_slot_get(c->unclaimed, slot))
         return;
     bool reopens = owner == c->self && open_slots_reclaimed(c, slot, claim->claimant);
     if (owner && owner == claim->our_primary && !reopens)

@@ -71,6 +71,7 @@ struct cluster_node {
     uint64_t claim_hash;            /* of a claim that was exactly what the table says; 0: none */
     struct cluster_node *successor; /* got its last slot while it was FAIL; NULL: nobody did */
     uint64_t succession;            /* which one that was of all that we saw */
+    uint64_t tied_epoch; /* this node's config epoch, if its replica was promoted in it; 0: none */
     struct cluster_report *reports;
     uint32_t report_size;
     struct watch_peer watch;

@@ -125,6 +125,7 @@ static void update_take(struct cluster *c, const struct bus_message *m)
         cluster_log(c, LOG_LEVEL_WARNING, "Discarding UPDATE message about myself.");
         return;
     }
+    cluster_epoch_tie_note(c, n, m->update.config_epoch);
     cluster_node_set_primary(c, n);
     n->config_epoch = m->update.config_epoch;
     cluster_persist_soon(c);
