@@ -136,11 +136,14 @@ static void handover_write(struct world *w, struct bus_writer *writer)
 {
     static const char *const states[] = {"fenced", "released", "committed", "prepared"};
     char text[256];
-    unsigned type = take(&w->in) % 8, version = take(&w->in), first = take(&w->in) * 64;
-    unsigned record = take(&w->in);
-    if (type >= 6)
+    unsigned type = take(&w->in) % (ABSENT_LIFTED + 1), version = take(&w->in);
+    unsigned first = take(&w->in) * 64, record = take(&w->in);
+    if (type == 6 || type == 7)
         type += OPEN_SLOTS_SET - 6;
-    if (type == OPEN_SLOTS_SET)
+    if (type >= ABSENT_MARK && type <= ABSENT_LIFTED)
+        snprintf(text, sizeof(text), "%u %s", version % 4,
+                 record & 1 ? ids[record / 4 % NODES] : "");
+    else if (type == OPEN_SLOTS_SET)
         snprintf(text, sizeof(text), "%u %u %u:%u:%s:%s", version >> 6, version & 63, first,
                  first + record, record & 1 ? "to" : "from", ids[record / 4 % NODES]);
     else if (type == HANDOVER_ACK || type == OPEN_SLOTS_ACK)
