@@ -290,6 +290,11 @@ static struct step event_draw(unsigned *down, struct rng *rng)
         step.action = DO_start;
     if (step.action == DO_start || is_outage(step.action))
         *down ^= 1u << step.node;
+    /* The pause after a step depends on these, and the printed case must repeat it. */
+    if (actions[step.action].nodes < 2)
+        step.other = 0;
+    if (actions[step.action].nodes < 1)
+        step.node = 0;
     return step;
 }
 
