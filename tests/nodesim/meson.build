@@ -63,6 +63,7 @@ cuts_tests = {
   'orphaned_replica': ['--seed', '29102200', 'uneven/sync dial:a2:C+send:b:C+bus:A:B dial:a:b wait send:C:a2 failover:a+failover:a+join:b+kill:b wait'],
   'stale_handover': ['--seed', '2', 'pairs stall:a+sigterm:A start:A start:a', 'site/sync stall:a+sigterm:A start:A start:a'],
   'one_way_witness': ['--seed', '941877592', 'site/sync send:B:A+send:X:B failover:b'],
+  'unannounced_winner': ['--seed', '4', 'pairs failover:c+kill:c', 'pairs failover:c+stall:c'],
   'cuts_single': ['--cuts', '1', '--sample', '50', '--keep-going'],
   'cuts_pairs': ['--cuts', '2', '--sample', '50', '--keep-going'],
   'cuts_random': ['--random', '15', '--keep-going'],

@@ -27,6 +27,7 @@ unsigned leaders[SHARDS_MAX] = {0, 1, 2};
 
 static struct shard {
     uint64_t epoch;
+    uint64_t won_epoch;                   /* of a winner that does not lead yet */
     uint64_t replaceable_ns, minority_ns; /* since when; 0: it is not */
     uint64_t handover_ns;                 /* when it was requested; 0: there is none */
     bool owes_handover, has_migrated;
@@ -170,29 +171,53 @@ static bool is_handing_over(const struct shard *s)
     return s->handover_ns != 0 && now_ns < s->handover_ns + MANUAL_TIMEOUT_NS + NEWS_LIMIT_NS;
 }
 
+static bool node_serves(unsigned node)
+{
+    return now_ns < views[node].served_ns + SERVED_GAP_NS;
+}
+
+/* Another shard's failover since the last views may have preceded this one, or followed it. */
+static void deposition_check(unsigned shard, unsigned successor, unsigned former,
+                             unsigned former_voters)
+{
+    unsigned reached = reach_lasting(former, RECONNECT_NS), voters = voters_now();
+    if (layout->voters == 0)
+        voters = (voters & ~(1u << successor)) | 1u << former;
+    if (has_majority(reached, former_voters) && has_majority(reached, voters) &&
+        !is_handing_over(&shards[shard]))
+        fail("2: a primary with a majority is deposed", "%s has replaced %s", name_of(successor),
+             name_of(former));
+}
+
+/* A winner reports its new role before it has saved it, and can still lose it by a crash or a
+ * stall. It leads once it serves, or once another node knows of it. */
 static void successor_find(unsigned shard)
 {
+    struct shard *s = &shards[shard];
     each_place (observer) {
         each_place (node) {
             const struct entry *entry = &views[observer].entries[node];
-            if (entry->epoch > shards[shard].epoch && entry_leads(entry, shard)) {
-                shards[shard].epoch = entry->epoch;
+            if (entry->epoch <= s->epoch || !entry_leads(entry, shard))
+                continue;
+            if (observer != node || node == leaders[shard] || node_serves(node)) {
+                s->epoch = entry->epoch;
                 leaders[shard] = node;
             }
         }
     }
 }
 
-/* Another shard's failover since the last views may have preceded this one, or followed it. */
-static void deposition_check(unsigned shard, unsigned former, unsigned former_voters)
+/* Judges an election when it is won, because its winner may take over much later. */
+static void winner_find(unsigned shard, unsigned former_voters)
 {
-    unsigned reached = reach_lasting(former, RECONNECT_NS), voters = voters_now();
-    if (layout->voters == 0)
-        voters = (voters & ~(1u << leaders[shard])) | 1u << former;
-    if (has_majority(reached, former_voters) && has_majority(reached, voters) &&
-        !is_handing_over(&shards[shard]))
-        fail("2: a primary with a majority is deposed", "%s has replaced %s",
-             name_of(leaders[shard]), name_of(former));
+    struct shard *s = &shards[shard];
+    each_place (node) {
+        const struct entry *own = &views[node].entries[node];
+        if (own->epoch > later(s->epoch, s->won_epoch) && entry_leads(own, shard)) {
+            s->won_epoch = own->epoch;
+            deposition_check(shard, node, leaders[shard], former_voters);
+        }
+    }
 }
 
 static void leaders_follow(void)
@@ -202,10 +227,13 @@ static void leaders_follow(void)
     each_shard (shard)
         successor_find(shard);
     each_shard (shard) {
-        if (leaders[shard] == former[shard])
+        if (leaders[shard] == former[shard]) {
+            winner_find(shard, former_voters);
             continue;
+        }
         note("%s leads instead of %s", name_of(leaders[shard]), name_of(former[shard]));
-        deposition_check(shard, former[shard], former_voters);
+        if (shards[shard].epoch != shards[shard].won_epoch)
+            deposition_check(shard, leaders[shard], former[shard], former_voters);
         shards[shard] = (struct shard){.epoch = shards[shard].epoch};
         secure_ns = later(secure_ns, now_ns);
         each_shard (other)
@@ -215,7 +243,7 @@ static void leaders_follow(void)
 
 bool shard_serves(unsigned shard)
 {
-    return now_ns < views[leaders[shard]].served_ns + SERVED_GAP_NS;
+    return node_serves(leaders[shard]);
 }
 
 static bool service_check(unsigned shard)

@@ -6,7 +6,8 @@
 #define TIMEOUT_NS (plan.node_timeout_ms * MS)
 #define MANUAL_TIMEOUT_NS (2 * SECONDS) /* cluster-manual-failover-timeout */
 
-/* The primary of each shard with the highest epoch that any node has reported. */
+/* The primary of each shard with the highest epoch in which a node has served, or that another
+ * node has reported. */
 extern unsigned leaders[SHARDS_MAX];
 
 /* Judges fresh views, and fails the run if a promise is overdue. Returns false while the cluster
