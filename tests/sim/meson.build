@@ -18,6 +18,7 @@ test('sim/tied_import', sim, args: ['--seed', '29030025', '--seconds', '60'], su
 test('sim/hopeless_candidate', sim, args: ['--cuts', 'random', '--seed', '27011250'], suite: 'sim')
 test('sim/abandoned_attempt', sim, args: ['--cuts', 'random', '--seed', '28010949'], suite: 'sim')
 test('sim/rival_vouchers', sim, args: ['--cuts', 'random', '--seed', '27013894'], suite: 'sim')
+test('sim/unreachable_importer', sim, args: ['--cuts', 'random', '--seed', '608516538'], suite: 'sim')
 test('sim/scenarios', sim, args: ['--scenario', 'all'], suite: 'sim', timeout: 300)
 test('sim/cuts', sim, args: ['--cuts', 'cases', '--every', '97'], suite: 'sim', timeout: 300)
 test('sim/cuts_random', sim, args: ['--cuts', 'random', '--seeds', '60'], suite: 'sim', timeout: 300)

@@ -1,5 +1,6 @@
 #include "sim_promises.h"
 #include <string.h>
+#include "cluster_state.h"
 #include "sim_data.h"
 
 #define SAMPLE_US (50 * MS)
@@ -56,7 +57,25 @@ uint64_t sim_promises_span_us(const struct sim *sim)
 
 /* ---- 1: news travels by any path ---- */
 
-static const char *disagreement(const struct sim_node *node, const struct sim_node *other)
+/* Counts the slots that `other` has given to a node outside `reachable`, and that `node` knows to
+ * be given up. They stay bound to `other` until the claim of their new owner arrives. */
+static unsigned slots_awaiting_claim(const struct sim *sim, const struct sim_node *node,
+                                     const struct sim_node *other, uint32_t reachable)
+{
+    unsigned count = 0;
+    for (unsigned slot = 0; (slot = bus_slot_next(node->c->unclaimed, slot, true)) < SLOTS;
+         slot++) {
+        const char *former_id = sim_node_owner(node, slot), *new_id = sim_node_owner(other, slot);
+        if (!former_id || !new_id || strcmp(former_id, other->id) != 0)
+            continue;
+        for (unsigned i = 0; i < sim->count; i++)
+            count += !(reachable >> i & 1) && strcmp(sim->nodes[i].id, new_id) == 0;
+    }
+    return count;
+}
+
+static const char *disagreement(const struct sim *sim, const struct sim_node *node,
+                                const struct sim_node *other, uint32_t reachable)
 {
     struct cluster_peer peer;
     if (!cluster_peer_get(node->c, other->id, &peer))
@@ -66,7 +85,8 @@ static const char *disagreement(const struct sim_node *node, const struct sim_no
         return "the role";
     if (primary && peer.config_epoch != sim_node_config_epoch(other))
         return "the config epoch";
-    if (peer.slot_count != sim_node_peer_slots(other, other))
+    unsigned awaiting = slots_awaiting_claim(sim, node, other, reachable);
+    if (peer.slot_count - awaiting != sim_node_peer_slots(other, other))
         return "the slots";
     const char *id = sim_node_primary_id(other);
     if (id && strcmp(peer.primary_id, id) != 0)
@@ -80,10 +100,11 @@ static void agreement_check(const struct sim_promises *p)
     if (sim->now_us - p->changed_us <= agree_us(sim))
         return;
     for (unsigned a = 0; a < sim->count; a++) {
-        uint32_t others = connected(sim, a) & ~(1u << a);
+        uint32_t reachable = connected(sim, a);
         for (unsigned b = 0; b < sim->count; b++) {
-            const char *what =
-                others >> b & 1 ? disagreement(&sim->nodes[a], &sim->nodes[b]) : NULL;
+            if (b == a || !(reachable >> b & 1))
+                continue;
+            const char *what = disagreement(sim, &sim->nodes[a], &sim->nodes[b], reachable);
             if (what)
                 sim_fail(sim, "(promise 1) node %u does not know %s of node %u", a, what, b);
         }
