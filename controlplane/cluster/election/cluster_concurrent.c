@@ -32,13 +32,22 @@ static uint32_t shards_before(const struct cluster *c, const struct cluster_node
     return count;
 }
 
+uint32_t election_other_failed_shards(const struct cluster *c)
+{
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < c->node_count; i++) {
+        const struct cluster_node *n = c->nodes[i];
+        count +=
+            n != c->self->primary && node_has_slots(n) && has_failed(n) && n->replica_count > 0;
+    }
+    return count;
+}
+
 uint64_t election_epoch_choose(const struct cluster *c, uint64_t *margin)
 {
     const struct cluster_node *primary = c->self->primary;
-    uint64_t next = c->current_epoch + 1, others = 0, size = cluster_size(c);
-    for (uint32_t i = 0; i < c->node_count; i++)
-        others += c->nodes[i] != primary && node_has_slots(c->nodes[i]) &&
-                  has_failed(c->nodes[i]) && c->nodes[i]->replica_count > 0;
+    uint64_t next = c->current_epoch + 1, size = cluster_size(c);
+    uint64_t others = election_other_failed_shards(c);
     *margin = 0;
     if (!primary || others == 0 || !election_is_concurrent(c))
         return next;

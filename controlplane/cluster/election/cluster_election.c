@@ -283,6 +283,7 @@ static void election_begin(struct cluster *c, bool forced)
     cluster_record_changed(c, false);
     uint64_t margin;
     e->epoch = c->current_epoch = election_epoch_choose(c, &margin);
+    e->began_alone = election_other_failed_shards(c) == 0;
     e->claim_offset = cluster_offset_told(c);
     e->claim_epoch = c->self->primary->config_epoch;
     e->asked_us = c->now_us;
@@ -350,12 +351,31 @@ static bool epoch_is_taken(const struct cluster *c)
     return false;
 }
 
+static bool would_vote_again(const struct cluster *c, const struct cluster_node *n, const void *ctx)
+{
+    bool is_able = n == c->self || (election_votes_again(n) && n->died_us == 0);
+    return is_able && may_vote(c, n, NULL);
+}
+
+/* Another shard has failed since this attempt began, and the votes are overdue. Its candidate may
+ * have chosen the same epoch, and its request does not arrive across a cut link. The next attempts
+ * use distinct epochs or take turns. The voters may only be slow, so this attempt is given up only
+ * if a majority would vote again. */
+static bool may_have_unheard_rival(const struct cluster *c)
+{
+    const struct election *e = &c->election;
+    bool overdue = c->now_us - e->asked_us >= OVERTAKEN_US && !election_votes_suffice(c);
+    return overdue && !e->forced && e->began_alone && election_other_failed_shards(c) > 0 &&
+           cluster_is_quorum(c, would_vote_again, NULL);
+}
+
 /* This election cannot be won any more, but another one could. A Redis voter refuses a second vote
  * for two node timeouts. */
 static bool another_is_better(const struct cluster *c)
 {
     const struct election *e = &c->election;
-    bool lost = e->rival || epoch_is_taken(c) || !votes_suffice(c, VOTE_GIVEN | VOTE_OWED) ||
+    bool lost = e->rival || may_have_unheard_rival(c) || epoch_is_taken(c) ||
+                !votes_suffice(c, VOTE_GIVEN | VOTE_OWED) ||
                 e->claim_epoch != c->self->primary->config_epoch;
     return lost && votes_suffice(c, VOTE_OWED | VOTE_HOPELESS | VOTE_RENEWABLE);
 }

@@ -95,6 +95,8 @@ void election_epoch_reserve(struct cluster *c);
 /* cluster_concurrent.c. Returns true if the working voters that vote in concurrent elections are a
  * majority. Otherwise the shards must take turns. */
 bool election_is_concurrent(const struct cluster *c);
+/* Counts the failed primaries with slots and a replica, except this replica's own. */
+uint32_t election_other_failed_shards(const struct cluster *c);
 /* Returns the epoch for this replica's next election, which no other failed shard is likely to
  * use. *margin: by how much those shards may raise the current epoch meanwhile. */
 uint64_t election_epoch_choose(const struct cluster *c, uint64_t *margin);

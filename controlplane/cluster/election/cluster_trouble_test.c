@@ -133,6 +133,48 @@ static void a_vote_split_between_siblings_is_settled(void **state)
     assert_int_equal(owner_of(0, 3), smaller(3, 6));
 }
 
+static void run_until_it_asks(unsigned candidate)
+{
+    for (unsigned ms = 0; ms < 3000 && counts(candidate, false) == 0; ms++)
+        test_net_run(net, 1);
+}
+
+/* Node 5 gets no vote, as if a rival behind a cut link had taken them all. It learns of that
+ * rival's failed shard only after it has asked. */
+static void a_later_failure_ends_an_overdue_attempt_once(void **state)
+{
+    (void)state;
+    begin(5, 10);
+    struct loss loss = {5, 99, BUS_AUTH_REQUEST, UINT32_MAX, UINT64_MAX};
+    trace_filter(trace, lose, &loss);
+    test_net_crash(net, 0);
+    run_until_it_asks(5);
+    test_net_crash(net, 1);
+    test_net_crash(net, 6);
+    test_net_run(net, 900);
+    assert_int_equal(counts(5, false), 1);
+    test_net_run(net, 700);
+    assert_int_equal(counts(5, false), 2);
+    test_net_run(net, 1300);
+    assert_int_equal(counts(5, false), 2);
+}
+
+/* Node 1 votes and dies, and the vote of node 2 is slow. A second attempt would have no majority.
+ */
+static void an_overdue_attempt_keeps_the_vote_of_a_dead_voter(void **state)
+{
+    (void)state;
+    begin(3, 6);
+    test_net_disk(net, 2, 1500, true);
+    test_net_crash(net, 0);
+    run_until_it_asks(3);
+    test_net_run(net, 100);
+    test_net_crash(net, 1);
+    test_net_run(net, 1800);
+    assert_int_equal(counts(3, true), 1);
+    assert_int_equal(counts(3, false), 1);
+}
+
 /* The primary took a new epoch and died before its replica heard: the voters' refusal tells it. */
 static void an_epoch_that_the_candidate_never_heard(void **state)
 {
@@ -457,6 +499,8 @@ int main(void)
         cmocka_unit_test_teardown(a_lost_request_is_sent_again, end),
         cmocka_unit_test_teardown(a_late_vote_does_not_count, end),
         cmocka_unit_test_teardown(a_vote_split_between_siblings_is_settled, end),
+        cmocka_unit_test_teardown(a_later_failure_ends_an_overdue_attempt_once, end),
+        cmocka_unit_test_teardown(an_overdue_attempt_keeps_the_vote_of_a_dead_voter, end),
         cmocka_unit_test_teardown(an_overtaken_election_is_still_won, end),
         cmocka_unit_test_teardown(an_epoch_that_the_candidate_never_heard, end),
         cmocka_unit_test_teardown(a_partition_and_its_end, end),

@@ -49,6 +49,7 @@ struct election {
     const char *obstacle;  /* why we do not stand, as it was logged last; NULL: we do */
     bool forced;           /* ASKING: by command; the primary need not be FAIL */
     bool rival;            /* ASKING: another node asked in the same epoch */
+    bool began_alone;      /* ASKING: at the start, no other shard was known to have failed */
     uint64_t epoch;        /* ASKING: of this election */
     uint64_t claim_epoch;  /* the config epoch that the request shows */
     uint64_t claim_offset; /* and the offset */
