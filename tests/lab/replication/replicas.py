@@ -294,11 +294,21 @@ def scripts(node, args):
     print("scripts: ended by force; three failovers in the middle of one", flush=True)
 
 
+def end_of_catch_up(node):
+    """Until a full resync has ended for the primary too, it spills the replica's backlog instead of cutting the link.
+    The link's lcore notices that end a millisecond after the first acknowledgement, so before it sends a later write."""
+    for _ in range(2):
+        node.call("SET", "big", "")
+        expect("WAIT", node.call("WAIT", 1, 30000), 1)
+        time.sleep(0.01)
+
+
 def slow(node, args):
     """A replica that takes nothing is let go at its limit, and begins anew."""
     node.call("CONFIG", "SET", "client-output-buffer-limit", "replica 8mb 0 0")
     with replica(7502) as r:
         synced(r)
+        end_of_catch_up(node)
         full = counters(node)[0]
         r.process.send_signal(signal.SIGSTOP)
         value = b"x" * 100000
