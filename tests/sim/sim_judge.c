@@ -322,7 +322,7 @@ static bool has_given_up(const struct sim_node *node, unsigned slot)
 }
 
 /* Invariant 6: only a claim with a greater epoch changes who owns a slot. A primary may also give
- * up its own slots in a tie, unless it was elected in that epoch. */
+ * up its own slots in a tie, unless it was elected in that epoch. Only then may others follow. */
 void sim_check_view(struct sim_node *node, const struct cluster_view *view)
 {
     struct sim *sim = node->sim;
@@ -337,10 +337,12 @@ void sim_check_view(struct sim_node *node, const struct cluster_view *view)
             continue;
         }
         uint64_t epoch = known_epoch(node, owner);
-        bool yields_tie = before == (int)node->index && epoch == j->owner_epochs[shard] &&
-                          epoch != j->elected_epoch;
-        if (before >= 0 && before != (int)owner->index && epoch <= j->owner_epochs[shard] &&
-            !yields_tie)
+        bool changes = before >= 0 && before != (int)owner->index;
+        bool is_tie = changes && epoch != 0 && epoch == j->owner_epochs[shard];
+        if (is_tie && before == (int)node->index && epoch != j->elected_epoch)
+            j->yielded_epochs[shard] = epoch;
+        bool was_yielded = is_tie && judge_of(&sim->nodes[before])->yielded_epochs[shard] == epoch;
+        if (changes && epoch <= j->owner_epochs[shard] && !was_yielded)
             sim_fail(sim,
                      "(6) node %u gives the slots of shard %u from %d (epoch %llu) to %u (%llu)",
                      node->index, shard, before, (unsigned long long)j->owner_epochs[shard],

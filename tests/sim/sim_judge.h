@@ -65,6 +65,7 @@ struct judge_node {
     uint64_t paused_offset;
     int16_t owners[SIM_FAULTY_MAX]; /* of each shard, as its views have it; -1 */
     uint64_t owner_epochs[SIM_FAULTY_MAX];
+    uint64_t yielded_epochs[SIM_FAULTY_MAX]; /* of the tie in which it gave up the shard; 0: none */
 };
 
 struct judge_claim {
