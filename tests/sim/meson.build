@@ -16,6 +16,7 @@ test('sim/trimmed_record', sim, args: ['--seed', '27020343', '--seconds', '60'],
 test('sim/stalled_candidate', sim, args: ['--seed', '29030801', '--seconds', '60'], suite: 'sim')
 test('sim/tied_import', sim, args: ['--seed', '29030025', '--seconds', '60'], suite: 'sim')
 test('sim/followed_yield', sim, args: ['--seed', '346853834', '--seconds', '60'], suite: 'sim')
+test('sim/ignored_update', sim, args: ['--seed', '346855982', '--seconds', '60'], suite: 'sim')
 test('sim/hopeless_candidate', sim, args: ['--cuts', 'random', '--seed', '27011250'], suite: 'sim')
 test('sim/abandoned_attempt', sim, args: ['--cuts', 'random', '--seed', '28010949'], suite: 'sim')
 test('sim/rival_vouchers', sim, args: ['--cuts', 'random', '--seed', '27013894'], suite: 'sim')

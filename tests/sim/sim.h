@@ -310,6 +310,7 @@ uint32_t sim_node_known(const struct sim_node *node);
 /* Flags that it has for another; 0: unknown. */
 unsigned sim_node_flags(const struct sim_node *node, const struct sim_node *other);
 uint32_t sim_node_peer_slots(const struct sim_node *node, const struct sim_node *other);
+uint64_t sim_node_peer_epoch(const struct sim_node *node, const struct sim_node *other);
 
 /* ---- sim_shell.c: what surrounds struct cluster ---- */
 void sim_shell_start(struct sim_node *node, const struct nodes_conf *saved);

@@ -290,6 +290,16 @@ void sim_data_flush(struct sim_node *node)
 
 /* ---- clients ---- */
 
+/* Redis ignores an UPDATE whose epoch it already knows. Only the owner itself can then correct it.
+ */
+static bool ignores_update(const struct sim_node *node, const struct sim_node *sender,
+                           const char *owner_id)
+{
+    const struct sim_node *owner = sim_node_by_id(node->sim, owner_id);
+    return node->is_stock && owner && owner != sender &&
+           sim_node_peer_epoch(node, owner) >= sim_node_peer_epoch(sender, owner);
+}
+
 /* Others, whom it hears, know another owner: they have a moment to tell it. */
 static bool is_unopposed(struct sim_node *node, unsigned slot)
 {
@@ -300,7 +310,8 @@ static bool is_unopposed(struct sim_node *node, unsigned slot)
         if (other == node || !sim_node_awake(other) || !reaches(node, other))
             continue;
         const char *owner = sim_node_owner(other, slot);
-        opposed = owner && memcmp(owner, node->id, BUS_NAME_SIZE) != 0;
+        opposed = owner && memcmp(owner, node->id, BUS_NAME_SIZE) != 0 &&
+                  !ignores_update(node, other, owner);
     }
     if (!opposed)
         node->opposed_us = 0;

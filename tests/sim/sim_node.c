@@ -258,3 +258,9 @@ uint32_t sim_node_peer_slots(const struct sim_node *node, const struct sim_node 
     struct cluster_peer peer;
     return peer_get(node, other, &peer) ? peer.slot_count : 0;
 }
+
+uint64_t sim_node_peer_epoch(const struct sim_node *node, const struct sim_node *other)
+{
+    struct cluster_peer peer;
+    return peer_get(node, other, &peer) ? peer.config_epoch : 0;
+}
