@@ -231,6 +231,7 @@ def normalised(durations: Durations, measured: Durations) -> dict[str, Duration]
 def updated(durations: Durations, measured: Durations) -> dict[str, Duration]:
     """Keeps a row that differs by no more than noise, so that a new recording is a small diff."""
     def differs(old: Duration, new: Duration) -> bool:
+        # A measurement replaces a row only if it differs by more than 15% and 0.3 s, so that noise changes no row.
         return any(abs(a - b) > max(0.3, 0.15 * a) for a, b in zip(old, new))
 
     return {**durations, **{key: new for key, new in measured.items()

@@ -139,8 +139,8 @@ static void run_until_it_asks(unsigned candidate)
         test_net_run(net, 1);
 }
 
-/* Node 5 gets no vote, as if a rival behind a cut link had taken them all. It learns of that
- * rival's failed shard only after it has asked. */
+/* Node 5 gets no vote, as if an unreachable rival had taken them all. It learns of the rival's
+ * failed shard only after its own vote request. */
 static void a_later_failure_ends_an_overdue_attempt_once(void **state)
 {
     (void)state;

@@ -295,8 +295,8 @@ def scripts(node, args):
 
 
 def end_of_catch_up(node):
-    """Until a full resync has ended for the primary too, it spills the replica's backlog instead of cutting the link.
-    The link's lcore notices that end a millisecond after the first acknowledgement, so before it sends a later write."""
+    """Waits until the primary considers the full resync complete. Until then it spills the backlog and keeps the link.
+    The link's lcore checks that at most once per millisecond, so the second write makes it run after the first ACK."""
     for _ in range(2):
         node.call("SET", "big", "")
         expect("WAIT", node.call("WAIT", 1, 30000), 1)
