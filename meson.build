@@ -1,7 +1,7 @@
 # One library per folder, each with only the include paths that it may use:
 #   main -> {dataplane, controlplane, drivers} -> common; the planes never include each other.
 project('slotwire', 'c',
-  version: '0.6.0',
+  version: '0.7.0-dev',
   license: 'BSD-3-Clause',
   meson_version: '>=1.0.0',
   default_options: ['warning_level=2', 'werror=true', 'buildtype=release',

@@ -2,7 +2,7 @@
  * the commit (main/commit.h), so that a new commit relinks no library and no test. */
 #pragma once
 
-#define SLOTWIRE_VERSION "0.6.0" /* the test main/version compares it with meson.build */
+#define SLOTWIRE_VERSION "0.7.0-dev" /* the test main/version compares it with meson.build */
 
 struct version_commit {
     const char *hash; /* eight hexadecimal digits, all zero if the commit is unknown */

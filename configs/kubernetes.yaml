@@ -15,7 +15,7 @@ metadata:
     app.kubernetes.io/component: node
     app.kubernetes.io/instance: slotwire
     app.kubernetes.io/name: slotwire
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0-dev
 spec:
   podSelector:
     matchLabels: {app: slotwire}
@@ -34,7 +34,7 @@ metadata:
     app.kubernetes.io/component: node
     app.kubernetes.io/instance: slotwire
     app.kubernetes.io/name: slotwire
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0-dev
 spec:
   maxUnavailable: 1
   selector:
@@ -48,7 +48,7 @@ metadata:
     app.kubernetes.io/component: node
     app.kubernetes.io/instance: slotwire
     app.kubernetes.io/name: slotwire
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0-dev
 automountServiceAccountToken: false
 ---
 apiVersion: v1
@@ -59,7 +59,7 @@ metadata:
     app.kubernetes.io/component: node
     app.kubernetes.io/instance: slotwire
     app.kubernetes.io/name: slotwire
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0-dev
 data:
   # Only the hooks read these three.
   shards: "3"
@@ -91,7 +91,7 @@ metadata:
     app.kubernetes.io/component: node
     app.kubernetes.io/instance: slotwire
     app.kubernetes.io/name: slotwire
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0-dev
 spec:
   clusterIP: None
   # The keeper needs the names of the pods before they are ready.
@@ -108,7 +108,7 @@ metadata:
     app.kubernetes.io/component: keeper
     app.kubernetes.io/instance: slotwire
     app.kubernetes.io/name: slotwire
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0-dev
 spec:
   replicas: 1
   strategy: {type: Recreate}
@@ -121,7 +121,7 @@ spec:
         app.kubernetes.io/component: keeper
         app.kubernetes.io/instance: slotwire
         app.kubernetes.io/name: slotwire
-        app.kubernetes.io/version: 0.6.0
+        app.kubernetes.io/version: 0.7.0-dev
     spec:
       serviceAccountName: "slotwire"
       automountServiceAccountToken: false
@@ -148,7 +148,7 @@ spec:
             requests:
               cpu: 50m
               memory: 32Mi
-          image: "registry.example.org/slotwire:0.6.0"
+          image: "registry.example.org/slotwire:0.7.0-dev"
           imagePullPolicy: IfNotPresent
           terminationMessagePolicy: FallbackToLogsOnError
           env:
@@ -177,7 +177,7 @@ metadata:
     app.kubernetes.io/component: node
     app.kubernetes.io/instance: slotwire
     app.kubernetes.io/name: slotwire
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0-dev
   annotations:
     slotwire/shards: "3"
 spec:
@@ -194,7 +194,7 @@ spec:
         app.kubernetes.io/component: node
         app.kubernetes.io/instance: slotwire
         app.kubernetes.io/name: slotwire
-        app.kubernetes.io/version: 0.6.0
+        app.kubernetes.io/version: 0.7.0-dev
       annotations:
         checksum/directives: 07faf05fb65499e5c1f3af7a7614e553b97e8cf4464a43376123a7e9552c3f5a
         prometheus.io/port: "9121"
@@ -224,7 +224,7 @@ spec:
             weight: 100
       containers:
         - name: slotwire
-          image: "registry.example.org/slotwire:0.6.0"
+          image: "registry.example.org/slotwire:0.7.0-dev"
           imagePullPolicy: IfNotPresent
           terminationMessagePolicy: FallbackToLogsOnError
           env:

@@ -9,7 +9,7 @@
 name: slotwire
 
 x-container: &container
-  image: ${SLOTWIRE_IMAGE:-localhost/slotwire:0.6.0}
+  image: ${SLOTWIRE_IMAGE:-localhost/slotwire:0.7.0-dev}
   restart: unless-stopped
   read_only: true
   cap_drop: [ALL]

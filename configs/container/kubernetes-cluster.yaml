@@ -19,7 +19,7 @@ metadata:
     app.kubernetes.io/component: node
     app.kubernetes.io/instance: slotwire
     app.kubernetes.io/name: slotwire
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0-dev
 spec:
   podSelector:
     matchLabels: {app: slotwire}
@@ -38,7 +38,7 @@ metadata:
     app.kubernetes.io/component: node
     app.kubernetes.io/instance: slotwire
     app.kubernetes.io/name: slotwire
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0-dev
 spec:
   maxUnavailable: 1
   selector:
@@ -52,7 +52,7 @@ metadata:
     app.kubernetes.io/component: node
     app.kubernetes.io/instance: slotwire
     app.kubernetes.io/name: slotwire
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0-dev
 automountServiceAccountToken: false
 ---
 apiVersion: v1
@@ -63,7 +63,7 @@ metadata:
     app.kubernetes.io/component: node
     app.kubernetes.io/instance: slotwire
     app.kubernetes.io/name: slotwire
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0-dev
 data:
   # Only the hooks read these three.
   shards: "3"
@@ -93,7 +93,7 @@ metadata:
     app.kubernetes.io/component: node
     app.kubernetes.io/instance: slotwire
     app.kubernetes.io/name: slotwire
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0-dev
 spec:
   clusterIP: None
   # The keeper needs the names of the pods before they are ready.
@@ -110,7 +110,7 @@ metadata:
     app.kubernetes.io/component: node
     app.kubernetes.io/instance: slotwire
     app.kubernetes.io/name: slotwire
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0-dev
 spec:
   selector: {app: slotwire}
   ports: [{name: redis, port: 6379}]
@@ -124,7 +124,7 @@ metadata:
     app.kubernetes.io/component: keeper
     app.kubernetes.io/instance: slotwire
     app.kubernetes.io/name: slotwire
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0-dev
 spec:
   replicas: 1
   strategy: {type: Recreate}
@@ -137,7 +137,7 @@ spec:
         app.kubernetes.io/component: keeper
         app.kubernetes.io/instance: slotwire
         app.kubernetes.io/name: slotwire
-        app.kubernetes.io/version: 0.6.0
+        app.kubernetes.io/version: 0.7.0-dev
     spec:
       serviceAccountName: "slotwire"
       automountServiceAccountToken: false
@@ -164,7 +164,7 @@ spec:
             requests:
               cpu: 50m
               memory: 32Mi
-          image: "registry.example.org/slotwire:0.6.0"
+          image: "registry.example.org/slotwire:0.7.0-dev"
           imagePullPolicy: IfNotPresent
           terminationMessagePolicy: FallbackToLogsOnError
           env:
@@ -196,7 +196,7 @@ metadata:
     app.kubernetes.io/component: node
     app.kubernetes.io/instance: slotwire
     app.kubernetes.io/name: slotwire
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0-dev
   annotations:
     slotwire/shards: "3"
 spec:
@@ -213,7 +213,7 @@ spec:
         app.kubernetes.io/component: node
         app.kubernetes.io/instance: slotwire
         app.kubernetes.io/name: slotwire
-        app.kubernetes.io/version: 0.6.0
+        app.kubernetes.io/version: 0.7.0-dev
       annotations:
         checksum/directives: cd0e2ba61752ee2adeaf953429354b1e0a0664f03b3d2a716b8ce707709e3639
         prometheus.io/port: "9121"
@@ -248,7 +248,7 @@ spec:
             weight: 100
       containers:
         - name: slotwire
-          image: "registry.example.org/slotwire:0.6.0"
+          image: "registry.example.org/slotwire:0.7.0-dev"
           imagePullPolicy: IfNotPresent
           terminationMessagePolicy: FallbackToLogsOnError
           env:

@@ -11,7 +11,7 @@
 [ "${SLOTWIRE_OWN_MOUNTS:-}" = 1 ] || SLOTWIRE_OWN_MOUNTS=1 exec unshare --mount --propagation private "$0" "$@"
 trap 'exit 130' INT TERM
 fail() { echo "FAIL: $*"; exit 1; }
-image=localhost/slotwire:0.6.0
+image=localhost/slotwire:0.7.0-dev
 
 eventually() {
   local until=$((SECONDS + 120))
