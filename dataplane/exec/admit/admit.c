@@ -14,7 +14,6 @@
 #include "gate.h"
 #include "hot.h"
 #include "import_session.h"
-#include "local_expiry.h"
 #include "log.h"
 #include "meter.h"
 #include "metrics.h"
@@ -213,29 +212,18 @@ static enum admit_result check_redirect(struct call *c)
     return likely_true(!waits) ? ADMIT_RUN : retry_soon(c);
 }
 
-/* The transaction's commands count for EXEC itself. */
-static uint32_t effective_flags(const struct call *c)
-{
-    const struct session *s = c->session;
-    uint32_t flags = call_flags(c);
-    if (flags & CMD_EXEC && s->flags & SESSION_MULTI)
-        flags |= s->transaction->command_flags &
-                 (CMD_WRITE | CMD_READONLY | CMD_DENYOOM | CMD_MAY_REPLICATE);
-    return flags;
-}
-
 static enum admit_result check_site(struct call *c)
 {
     if (likely_true(!site_is_read_only(c->worker->node->cluster)))
         return ADMIT_RUN;
-    const char *error = site_refusal(c, effective_flags(c));
+    const char *error = site_refusal(c, admit_flags(c));
     return error ? refuse(c, error) : ADMIT_RUN;
 }
 
 static hot_noinline enum admit_result check_primary_redirect(struct call *c)
 {
     char text[PRIMARY_REDIRECT_SIZE];
-    switch (primary_redirect(c->session, effective_flags(c), text)) {
+    switch (primary_redirect(c->session, admit_flags(c), text)) {
     case PRIMARY_REDIRECT_NOW:
         return redirect(c, text);
     case PRIMARY_REDIRECT_LATER:
@@ -285,7 +273,7 @@ static enum admit_result hold(struct call *c)
 static hot_noinline enum admit_result check_gate(struct call *c)
 {
     const char *error;
-    switch (gate_admit(c, effective_flags(c), &error)) {
+    switch (gate_admit(c, admit_flags(c), &error)) {
     case GATE_REFUSE:
         return refuse(c, error);
     case GATE_LATER:
@@ -329,7 +317,7 @@ static bool may_log(const struct call *c, uint32_t flags)
 static enum admit_result check_log(struct call *c)
 {
     bool holds = repl_feed_holds(c->worker);
-    return holds && may_log(c, effective_flags(c)) ? hold(c) : ADMIT_RUN;
+    return holds && may_log(c, admit_flags(c)) ? hold(c) : ADMIT_RUN;
 }
 
 /* Messages, events or lines for MONITOR pile up faster than they are delivered. */
@@ -341,7 +329,7 @@ static enum admit_result check_publish(struct call *c)
         return ADMIT_RUN;
     bool shown = atomic_load_explicit(&w->node->monitor_lcores, memory_order_relaxed) != 0;
     uint32_t publishes = CMD_MAY_REPLICATE | (w->config->notify_events != 0 ? CMD_WRITE : 0u);
-    if (!backlog_holds(c->session) || !(shown || effective_flags(c) & publishes || may_publish(c)))
+    if (!backlog_holds(c->session) || !(shown || admit_flags(c) & publishes || may_publish(c)))
         return ADMIT_RUN;
     return retry_soon(c);
 }
@@ -391,7 +379,7 @@ static hot_noinline enum admit_result check_stalled(struct call *c, uint32_t fla
 
 static enum admit_result check_memory(struct call *c)
 {
-    uint32_t flags = effective_flags(c);
+    uint32_t flags = admit_flags(c);
     bool grows = flags & CMD_DENYOOM; /* a queue has a bound of its own */
     /* A script, also in a transaction: each of its commands is asked. */
     bool may_grow = c->command->acl & ACL_SCRIPTING ||
@@ -437,7 +425,7 @@ static enum admit_result check_working_memory(struct call *c)
     const struct session *s = c->session;
     bool exec = c->command->flags & CMD_EXEC && s->flags & SESSION_MULTI;
     size_t bytes = BYTES_PER_ARGUMENT * (size_t)(exec ? s->transaction->arg_count : c->argc);
-    bool tracked = s->flags & SESSION_TRACKS && effective_flags(c) & CMD_READONLY;
+    bool tracked = s->flags & SESSION_TRACKS && admit_flags(c) & CMD_READONLY;
     if (c->command->acl & (ACL_PUBSUB | ACL_BLOCKING) || tracked)
         bytes += NAME_COPIES * request_bytes(c);
     return bytes <= UNCHECKED_BYTES || reserve_can_allocate(bytes) ? ADMIT_RUN
@@ -491,7 +479,7 @@ static enum admit_result check_replica(struct call *c)
 
 static enum admit_result check_good_replicas(struct call *c)
 {
-    return admit_has_replicas(c->worker) || !(effective_flags(c) & CMD_WRITE)
+    return admit_has_replicas(c->worker) || !(admit_flags(c) & CMD_WRITE)
                ? ADMIT_RUN
                : refuse(c, REPLY_NOREPLICAS);
 }
@@ -552,9 +540,9 @@ static enum admit_result check_loading(struct call *c)
 static enum admit_result check_pause(struct call *c)
 {
     enum pause_kind kind = pause_now(c->worker);
-    bool waits = kind == PAUSE_ALL ||
-                 (kind == PAUSE_WRITES &&
-                  (effective_flags(c) & (CMD_WRITE | CMD_MAY_REPLICATE) || may_publish(c)));
+    bool waits =
+        kind == PAUSE_ALL || (kind == PAUSE_WRITES &&
+                              (admit_flags(c) & (CMD_WRITE | CMD_MAY_REPLICATE) || may_publish(c)));
     bool is_replica = c->session->flags & SESSION_REPLICA;
     /* Held replies need the replicas' acknowledgements, even during HOLD_ALL. */
     if (!waits || (is_replica && gate_replicates(c->worker)))
@@ -621,7 +609,7 @@ static enum admit_result admit_primary(struct call *c)
     bool held = c->worker->write_limits & (WRITES_HELD | WRITES_BEHIND) ||
                 (!session_imports(s) && gate_events_are_behind(c->worker)) ||
                 (c->ks->crowded && (ks_crowded(c->ks) || ks_retired_is_stuck(c->ks)));
-    if (likely_false(held) && effective_flags(c) & CMD_WRITE)
+    if (likely_false(held) && admit_flags(c) & CMD_WRITE)
         return hold(c);
     TRY(check_publish(c));
     if (pause_may_be(c->worker->node))
@@ -642,83 +630,20 @@ static bool is_taking_over(struct node *node)
     return view != NULL && view->primary;
 }
 
-bool admit_reloads(struct node *node)
-{
-    const struct repl_view *view = repl_view_get(&node->repl);
-    return atomic_load_explicit(&node->follows, memory_order_relaxed) && view &&
-           view->role == REPL_ROLE_PRIMARY;
-}
-
-static bool is_standby_client(const struct call *c)
-{
-    return likely_false(site_is_read_only(c->worker->node->cluster)) &&
-           !(c->session->flags & SESSION_PRIMARY);
-}
-
-bool admit_only_reads(const struct call *c)
-{
-    if (is_standby_client(c))
-        return true;
-    if (likely_true(!atomic_load_explicit(&c->worker->node->follows, memory_order_relaxed)))
-        return false;
-    if (session_imports(c->session))
-        return true;
-    return (c->worker->config->replica_read_only || admit_reloads(c->worker->node)) &&
-           !(c->session->flags & SESSION_PRIMARY);
-}
-
-const char *admit_write_refusal(const struct call *c)
-{
-    if (is_standby_client(c))
-        return SITE_READONLY;
-    return admit_reloads(c->worker->node) ? ADMIT_LOADING : ADMIT_READONLY;
-}
-
-bool admit_may_write(const struct call *c)
-{
-    if (is_standby_client(c))
-        return !(effective_flags(c) & CMD_WRITE);
-    if (likely_true(!atomic_load_explicit(&c->worker->node->follows, memory_order_relaxed)))
-        return true;
-    if (admit_only_reads(c))
-        return !(effective_flags(c) & CMD_WRITE);
-    if (!call_is_applied(c))
-        local_expiry_note(c);
-    return true;
-}
-
-static bool copy_is_stale(const struct worker *w)
-{
-    const struct repl_view *view = repl_view_get(&w->node->repl);
-    return view && view->role == REPL_ROLE_REPLICA && view->link != REPL_LINK_CONNECTED &&
-           !w->config->replica_serve_stale_data;
-}
-
-bool admit_is_stale(const struct call *c)
-{
-    return likely_false(admit_applies(c->worker, ADMIT_CHECK_IS_REPLICA)) &&
-           copy_is_stale(c->worker);
-}
-
-bool admit_copy_is_readable(const struct worker *w)
-{
-    return !copy_is_stale(w) && !redirect_copy_lags(w);
-}
-
 /* The data is a copy, and may be an old one. */
 static enum admit_result check_copy(struct call *c)
 {
     struct node *node = c->worker->node;
     if (c->session->flags & SESSION_REDIRECTS)
         TRY(check_primary_redirect(c));
-    if (effective_flags(c) & CMD_WRITE && is_taking_over(node))
+    if (admit_flags(c) & CMD_WRITE && is_taking_over(node))
         return refuse(c, "CLUSTERDOWN The cluster is down and only accepts read commands");
     if (!admit_may_write(c))
         return refuse(c, admit_write_refusal(c));
     if (admit_is_stale(c) && !bears_old_data(c))
         return refuse(c, "MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set "
                          "to 'no'.");
-    if (redirect_copy_lags(c->worker) && effective_flags(c) & CMD_READONLY)
+    if (redirect_copy_lags(c->worker) && admit_flags(c) & CMD_READONLY)
         return refuse(c, "MASTERDOWN The data of this replica may be older than "
                          "'replica-max-lag-ms' allows.");
     if (apply_pending(c->worker) == 0 || !apply_holds_call(c))

@@ -6,11 +6,13 @@
  *
  * Owner: the lcore. */
 #pragma once
+#include "command.h"
 #include "load_progress.h"
 #include "monitor_line.h"
 #include "pause.h"
 #include "repl_feed.h"
 #include "session.h"
+#include "transaction.h"
 
 enum admit_check {
     ADMIT_CHECK_CLUSTER,    /* the slot's owner, and synchronous replication */
@@ -52,6 +54,17 @@ static inline __attribute__((always_inline)) bool admit_applies(const struct wor
         break;
     }
     return true;
+}
+
+/* Returns the command flags that the checks use. For EXEC, they include those of its commands. */
+static inline uint32_t admit_flags(const struct call *c)
+{
+    const struct session *s = c->session;
+    uint32_t flags = call_flags(c);
+    if (flags & CMD_EXEC && s->flags & SESSION_MULTI)
+        flags |= s->transaction->command_flags &
+                 (CMD_WRITE | CMD_READONLY | CMD_DENYOOM | CMD_MAY_REPLICATE);
+    return flags;
 }
 
 /* ---- the allow-lists ---- */
