@@ -44,7 +44,7 @@ MUTANTS = (
     ("cuts", "cluster_reach.c", "usable ? n->inbound : NULL", "NULL"),
     ("cuts", "cluster_failure.c", "!cluster_may_be_quorum(c, may_suspect, n)", "false"),
     ("cuts", "cluster_vouch.c", "cluster_is_quorum(c, has_vouched, &epoch)", "false"),
-    ("cuts", "cluster_election.c", "!cluster_is_quorum(c, may_vote, NULL)", "false"),
+    ("cuts", "cluster_candidacy.c", "!cluster_is_quorum(c, candidacy_may_get_vote, NULL)", "false"),
     ("cuts", "cluster_manual.c", "candidates <= 1 || silent == 0", "true"),
     ("cuts", "absent_replicas.c", "node_has(n, BUS_NODE_PFAIL) && !n->handover.unable", "false"),
     ("reconcile", "reconcile_plan.c", "if (from > to + 1)", "if (from > to)"),

@@ -6,7 +6,7 @@
 #pragma once
 #include "cluster_core.h"
 
-/* ---- cluster_election.c: events, and the candidate ---- */
+/* ---- cluster_election.c: events ---- */
 
 void election_init(struct cluster *c);
 /* Frees what is kept; no actions. */
@@ -22,8 +22,6 @@ uint64_t election_saved_epoch(const struct cluster *c);
  * its header are adopted. Before the type's own function. */
 void election_on_header(struct cluster *c, struct cluster_node *sender,
                         const struct bus_message *m);
-void election_on_auth_ack(struct cluster *c, struct cluster_node *sender,
-                          const struct bus_message *m);
 /* node turned PFAIL, or FAIL. */
 void election_on_suspected(struct cluster *c, struct cluster_node *node);
 void election_on_failed(struct cluster *c, struct cluster_node *node);
@@ -46,6 +44,39 @@ void election_on_replication(struct cluster *c);
 /* Anything under way, for CLUSTER RESET. */
 void election_reset(struct cluster *c);
 void election_validate(const struct cluster *c);
+
+/* ---- cluster_candidacy.c: only for a replica that has a primary ---- */
+
+/* Follows the primary's failure from the first suspicion, and begins a campaign when it is due. */
+void candidacy_advance(struct cluster *c);
+/* Returns true if the epoch of the next election is on the disk. */
+bool election_epoch_is_durable(const struct cluster *c);
+/* Returns true if others see this node as a replica of its primary, which they need to vote. */
+bool candidacy_role_is_shown(const struct cluster *c);
+/* Returns true if the voter is reachable and has lost the primary. For cluster_is_quorum(). */
+bool candidacy_may_get_vote(const struct cluster *c, const struct cluster_node *n, const void *ctx);
+/* Returns true for another replica of this node's primary that could be elected. */
+bool candidacy_is_electable_sibling(const struct cluster *c, const struct cluster_node *n);
+/* Returns a value that changes whenever a voter may give another answer: with a voter's record,
+ * this replica's first data, the removal of its mark, and the siblings that could be elected
+ * instead. */
+uint64_t candidacy_circumstances(const struct cluster *c);
+
+/* ---- cluster_campaign.c ---- */
+
+/* Requests votes in the next epoch, which must be durable. forced: for a manual failover. */
+void campaign_begin(struct cluster *c, bool forced);
+/* Wins, repeats the requests or gives up the attempt. Only in ELECTION_ASKING. */
+void campaign_advance(struct cluster *c);
+/* Ends this attempt, and prepares another one in a new epoch. */
+void campaign_restart(struct cluster *c, uint64_t delay_us);
+/* Releases the votes of an abandoned attempt. They bar the siblings, which is useful only before
+ * another attempt. */
+void campaign_votes_release(struct cluster *c);
+/* Sends the request to a voter that has a new link and has not voted. */
+void campaign_on_linked(struct cluster *c, const struct cluster_node *node);
+void election_on_auth_ack(struct cluster *c, struct cluster_node *sender,
+                          const struct bus_message *m);
 
 /* ---- cluster_vote.c ---- */
 
