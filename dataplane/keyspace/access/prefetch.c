@@ -185,6 +185,7 @@ static hot_noinline hot_flatten void prefetch_all(const struct ks *ks, struct ks
     for (uint32_t i = 0; i < count; i++) {
         struct ks_lookup *lookup = lookup_at(first, i, stride);
         lookup->seen = NULL;
+        lookup->key.seen_at = 0;
         if (likely_true(lookup->use != LOOKUP_NONE))
             slot_prefetch(ks, lookup);
     }

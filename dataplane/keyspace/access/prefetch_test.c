@@ -141,11 +141,24 @@ static void a_transaction_is_seen_as_a_whole(void **state)
     is_never_seen_in_part(state, change_one_of_two);
 }
 
+/* Callers do not initialise the outputs, and a later lookup branches on the position. */
+static void a_missing_key_has_no_position(void **state)
+{
+    struct ks_fixture *f = *state;
+    struct ks_lookup lookup = {.key = {.name = slice_str("missing"), .seen_at = 3},
+                               .in = KS_DATABASE_0,
+                               .use = LOOKUP_WRITE};
+    ks_prefetch(f->ks, &lookup, 1, sizeof(lookup));
+    assert_null(lookup.seen);
+    assert_int_equal(lookup.key.seen_at, 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(a_flush_is_seen_from_then_on, ks_setup, ks_teardown),
         cmocka_unit_test_setup_teardown(a_transaction_is_seen_as_a_whole, ks_setup, ks_teardown),
+        cmocka_unit_test_setup_teardown(a_missing_key_has_no_position, ks_setup, ks_teardown),
     };
     return cmocka_run_group_tests_name("prefetch", tests, NULL, NULL);
 }
