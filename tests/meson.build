@@ -103,6 +103,7 @@ test('test_plan', find_program('plan_test.py'), suite: 'unit')
 test('layers', find_program('layers.py'), suite: 'unit')
 test('release_version', find_program('release_version.py'), suite: 'unit')
 test('missing_packages', find_program('missing_packages.sh'), suite: 'unit')
+test('peer_by_path', find_program('peer_by_path.sh'), suite: 'unit')
 test('package_documents', find_program('package/documents.py'), suite: 'unit')
 
 test('symbols', files('symbols.py'), args: meson.project_build_root(), suite: 'unit', depends: slotwire, timeout: 120)

@@ -15,7 +15,7 @@ SKIP_STATUS = 77
 OMITTED = (
     # They check the repository and its tools, and some need further packages.
     "allocations", "bench/*", "bench_help", "layers", "manual/*", "missing_packages", "nemesis_*", "package_documents",
-    "symbols", "test_plan", "types/missing_operation",
+    "peer_by_path", "symbols", "test_plan", "types/missing_operation",
     # They need Valgrind or procps.
     "commands/growth*", "main/log_output", "main/watchdog",
     # They depend on the host's settings or load.

@@ -67,24 +67,34 @@ need_hugepages() {
   [ "$(awk '/HugePages_Free/ {print $2}' /proc/meminfo)" -ge "$1" ] || die "cannot reserve $1 free hugepages of 2 MiB"
 }
 
-# find_valkey: sets $valkey to the path of valkey-server, unless it is set already.
-find_valkey() {
-  [ -z "$valkey" ] || return 0
-  valkey=$(command -v valkey-server) && return 0
-  valkey=$build_dir/valkey/bin/valkey-server
-  [ ! -x "$valkey" ] || return 0
-  command -v micromamba > /dev/null || die "valkey-server is not in PATH; set VALKEY to its path or to 'no', or install micromamba"
-  HOME=$work micromamba create --yes --quiet --root-prefix "$work/conda" --prefix "$build_dir/valkey" \
-    --override-channels -c conda-forge valkey-server=9.1 > /dev/null || die "cannot install valkey-server from conda-forge"
+# peer_path NAME: the path of a server of tests/lib/with_peer, in the directory that also has its other programs.
+peer_path() {
+  local found
+  found=$("$root/tests/lib/with_peer" "$1" sh -c 'command -v redis-server') || die "cannot find $1${found:+: $found}"
+  # Follows only with_peer's link: Debian's server is itself a link to a program that checks its own name.
+  (cd "${found%/*}" && realpath --no-symlinks "$(readlink "$found")")
 }
 
-# with_servers "NAME..." COMMAND...: runs the command in a new network namespace, and appends NAME=PROGRAM for each server.
+# peer_label PROGRAM: the product and the version that the server reports, such as valkey-9.1.0.
+peer_label() { "$1" --version | awk '{sub(/^v=/, "", $3); print tolower($1) "-" $3}'; }
+say_peer() { say "Comparison server: $(peer_label "$1")"; }
+
+# find_valkey: sets $valkey to the path of valkey-server, unless it is set already, and prints its version.
+find_valkey() {
+  [ "$valkey" != no ] || return 0
+  [ -n "$valkey${SLOTWIRE_VALKEY_DIR:-}" ] || valkey=$(command -v valkey-server) || true
+  [ -n "$valkey" ] || valkey=$(peer_path valkey-9.1) || die "set VALKEY to the path of valkey-server, or to 'no'"
+  say_peer "$valkey"
+}
+
+# with_servers "NAME..." COMMAND...: runs the command in a new network namespace, and appends LABEL=PROGRAM for each server.
 with_servers() {
   local server program named_programs=() ns=swbench-$$
   for server in $1; do
     program=$node_binary
     if [ "$server" != slotwire ]; then
-      program=$("$root/tests/lib/with_peer" "$server" sh -c 'command -v redis-server') || die "cannot find $server: $program"
+      program=$(peer_path "$server") || exit
+      server=$(peer_label "$program")
     fi
     named_programs+=("$server=$program")
   done

@@ -1,7 +1,7 @@
 # GET and SET on kernel sockets, TAP and vhost with one binary, next to Valkey: throughput and CPU time per request
 #
 # TRANSPORTS selects the rows: kernel, tap, vhost, af_xdp, shared and generic (the host's interface, with native and with
-# generic XDP), and redis-8.8 as a second peer.
+# generic XDP), and redis-8 as a second peer.
 # With CLIENT=af_xdp, the client bypasses the kernel on the veth pairs. RPS=yes runs each kernel's TCP input on its own
 # side's CPU. VALUE_BYTES is the size of the values. VALKEY is the path of valkey-server; by default it is taken from PATH or installed
 # from conda-forge with micromamba. Without either, or with VALKEY=no, the comparison server is redis-server.
@@ -42,7 +42,10 @@ server_start() {
     af_xdp) directives=('nic af_xdp:eth0' "ip $ip/24" 'hugepages no') ;;
     shared) directives=('nic af_xdp:eth0,shared' 'xdp-mode native' 'hugepages no') ;;
     generic) directives=('nic af_xdp:eth0,shared' 'xdp-mode generic' 'hugepages no') ;;
-    redis-8.8) directives=("bind $ip") binary=$("$root/tests/lib/with_peer" redis-8.8 sh -c 'command -v redis-server') ;;
+    redis-8)
+      directives=("bind $ip") binary=$(peer_path redis-8.8) || exit
+      say_peer "$binary"
+      ;;
     "$peer") directives=("bind $ip") binary=$valkey ;;
     *) die "unknown transport '$server' in TRANSPORTS" ;;
   esac
@@ -200,7 +203,7 @@ run_row() {
   report_pair "$1" shared af_xdp
   report_pair "$1" shared kernel
   report_pair "$1" generic kernel
-  report_pair "$1" generic redis-8.8
+  report_pair "$1" generic redis-8
   report_pair "$1" polling testpmd
   report_pair "$1" "$against_transport" against
 }
@@ -208,7 +211,7 @@ run_row() {
 table_row() { printf '%-17s %-9s %10s %6s %12s %8s %10s %7s %7s\n' "$@"; }
 
 peer=valkey
-if [ "$valkey" = no ] || ! { [ -n "$valkey" ] || command -v valkey-server || command -v micromamba; } > /dev/null; then
+if [ "$valkey" = no ] || ! { [ -n "$valkey${SLOTWIRE_VALKEY_DIR:-}" ] || command -v valkey-server || command -v micromamba; } > /dev/null; then
   peer=redis valkey=redis-server
 fi
 find_valkey
@@ -242,7 +245,6 @@ done
 read -r -a servers <<< "$peer $transports${against:+ against}"
 namespace_add "$ns"
 for i in "${!servers[@]}"; do server_start "${servers[i]}" "$i"; done
-say "Comparison server: $("$valkey" --version | cut -d' ' -f1-3)"
 table_row load server requests/s ratio range 'user ns' 'kernel ns' server client
 filled=''
 for row in "${rows[@]}"; do

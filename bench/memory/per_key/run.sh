@@ -54,7 +54,8 @@ measure_peer() {
   stop_last
 }
 
-[ "$valkey" = no ] || find_valkey
+find_valkey
+[ "$redis" = no ] || say_peer "$redis"
 row() { printf '%-24s %10s %10s %8s %10s %8s\n' "$@"; }
 say ""
 row "resident bytes per key" slotwire Redis ratio Valkey ratio

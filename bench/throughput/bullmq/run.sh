@@ -1,4 +1,4 @@
-# BullMQ's jobs per second of the server's user time, next to Valkey 9.1 and Redis 8.8
+# BullMQ's jobs per second of the server's user time, next to Valkey and Redis
 #
 # One Node.js process adds and completes JOBS jobs in each round. All servers use kernel sockets, and share one CPU with
 # the client under SCHED_BATCH, so that they get full batches and slotwire rarely polls. Needs npm and micromamba.
@@ -7,7 +7,8 @@
 . "$root/tests/interop/packages.sh"
 
 jobs=$JOBS rounds=$ROUNDS against=$AGAINST
-read -r -a servers <<< "valkey-9.1 redis-8.8 slotwire${against:+ against}"
+valkey=$(peer_path valkey-9.1) && redis=$(peer_path redis-8.8) || exit
+servers=("$(peer_label "$valkey")" "$(peer_label "$redis")" slotwire ${against:+against})
 ns=swbench-$$
 inside=(ip netns exec "$ns" taskset -c 0 chrt -b 0)
 declare -A pid rate
@@ -16,7 +17,8 @@ server_start() { # SERVER PORT
   local dir=$work/$1 binary=$node_binary nic='nic kernel'
   case $1 in
     against) binary=$against ;;
-    *-*) nic='' binary=$("$root/tests/lib/with_peer" "$1" which redis-server) || die "$binary" ;;
+    "${servers[0]}") nic='' binary=$valkey ;;
+    "${servers[1]}") nic='' binary=$redis ;;
   esac
   mkdir "$dir"
   printf '%s\n' "dir $dir" 'save ""' 'bind 127.0.0.1' "port $2" "$nic" > "$dir/conf"
@@ -45,5 +47,5 @@ for server in "${servers[@]}"; do
   rate[$server]=$(median < "$work/$server/rates")
   figure "$server" "${rate[$server]}" jobs/s
 done
-better=$(printf '%s\n' "${rate[valkey-9.1]}" "${rate[redis-8.8]}" | sort -n | tail -n 1)
+better=$(printf '%s\n' "${rate[${servers[0]}]}" "${rate[${servers[1]}]}" | sort -n | tail -n 1)
 figure ratio "$(ratio "${rate[slotwire]}" "$better")" x
