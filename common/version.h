@@ -4,6 +4,10 @@
 
 #define SLOTWIRE_VERSION "0.7.0-dev" /* the test main/version compares it with meson.build */
 
+/* The Redis version that the node reports, as text and as 0x00MMmmpp. */
+#define VERSION_OF_REDIS "7.4.7"
+constexpr int VERSION_OF_REDIS_NUMBER = 0x070407;
+
 struct version_commit {
     const char *hash; /* eight hexadecimal digits, all zero if the commit is unknown */
     bool dirty;       /* tracked files had uncommitted changes */

@@ -4,7 +4,6 @@
 #include <stdlib.h>
 #include <sys/socket.h>
 #include "check.h"
-#include "compat.h"
 #include "config_kernel.h"
 #include "config_table.h"
 #include "config_tcp.h"
@@ -187,7 +186,6 @@ static _Atomic(struct config *) published;
 static _Atomic(int) published_appendfsync;
 static _Atomic(bool) published_aof_timestamps;
 _Atomic(int) config_published_aof_hold;
-_Atomic(int) compat_published_level;
 
 static struct retirement retirement; /* w: the control thread */
 
@@ -225,8 +223,6 @@ void config_publish(struct config *config)
                               memory_order_relaxed);
         atomic_store_explicit(&config_published_aof_hold, (int)aof_hold_of(config),
                               memory_order_release);
-        atomic_store_explicit(&compat_published_level, config->redis_compatibility,
-                              memory_order_relaxed);
     }
     struct config *before = atomic_exchange_explicit(&published, config, memory_order_acq_rel);
     if (before)

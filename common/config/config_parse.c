@@ -118,6 +118,11 @@ static bool set_enum(struct config *config, const struct option *option, struct 
             return true;
         }
     }
+    if (option_field(config, option) == &config->redis_compatibility &&
+        slice_equal_word(word, "7.0"))
+        return refuse(err,
+                      "level 7.0 was removed after slotwire 0.6.0; check that your clients accept "
+                      "the replies of Redis 7.4, then set 7.4 or delete the directive");
     size_t len =
         (size_t)snprintf(err, CONFIG_ERROR_SIZE, "argument(s) must be one of the following: ");
     for (int i = 0; len < CONFIG_ERROR_SIZE; i++) {

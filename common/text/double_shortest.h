@@ -1,6 +1,5 @@
 /* Doubles as Redis 7.2 and later print them: with the fewest digits that parse back to the same
- * value. Pure. Stored formats and DEBUG DIGEST use format_double() of numbers.h at every level of
- * redis-compatibility. */
+ * value. Pure. Stored formats and DEBUG DIGEST use format_double() of numbers.h. */
 #pragma once
 #include <stddef.h>
 #include "numbers.h"

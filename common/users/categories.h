@@ -31,7 +31,6 @@ enum acl_category {
 };
 
 #define ACL_CATEGORIES 23
-#define ACL_CORE_CATEGORIES 21 /* those that Redis has without modules */
 /* Indexed by bit number. */
 extern const char *const acl_category_names[ACL_CATEGORIES];
 /* Returns the bit of the named category, ignoring case, or 0 if it is unknown. */

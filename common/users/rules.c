@@ -131,7 +131,7 @@ struct rules *rules_edit(const struct rules *from, bool open_channels)
     rules->passwords = NULL;
     rules->selectors = NULL;
     rules->quota = NULL;
-    rules->text = rules->text_7_4 = NULL;
+    rules->text = NULL;
     rules->password_count = rules->selector_count = 0;
     for (uint32_t i = 0; from && i < from->password_count; i++)
         rules_add_password(rules, &from->passwords[i]);
@@ -151,7 +151,6 @@ void rules_free(struct rules *rules)
     free(rules->selectors);
     free(rules->passwords);
     free(rules->text);
-    free(rules->text_7_4);
     free(rules);
 }
 
@@ -211,7 +210,5 @@ void rules_compile(struct rules *rules)
     if (!rules->everything && !rules->selectors[0].databases.restricted)
         rules->fast = fast_of(&rules->selectors[0]);
     free(rules->text);
-    free(rules->text_7_4);
-    rules->text = rules_print(rules, COMPAT_LEVEL_7_0);
-    rules->text_7_4 = rules_print(rules, COMPAT_LEVEL_7_4);
+    rules->text = rules_print(rules);
 }

@@ -1,4 +1,4 @@
-/* A user's permissions: the rules of ACL SETUSER, as in Redis 7.0, compiled for fast checks.
+/* A user's permissions: the rules of ACL SETUSER, as in Redis 7.4, compiled for fast checks.
  *
  * One thread builds a rule set (rules_edit(), rules_set()). Once published (users.h) it is
  * immutable, and any thread may read it without a lock. Pure, except for memory allocation and the
@@ -84,26 +84,22 @@ struct rules {
     struct rules_fast fast;
     bool enabled;
     bool any_password; /* nopass */
-    /* Set by sanitize-payload and skip-sanitize-payload. Stored only for printing, because payloads
-     * are always validated. */
-    bool sanitizes, skips_sanitizing;
+    /* Set by skip-sanitize-payload. Stored only for printing, because payloads are always
+     * validated. */
+    bool skips_sanitizing;
     bool open_channels; /* acl-pubsub-default allchannels; applies to new selectors */
     bool everything;    /* a selector is unrestricted, so no checks are needed */
     struct password_hash *passwords;
     uint32_t password_count;
     struct rules_selector *selectors; /* [0], the root selector, always exists */
     uint32_t selector_count;
-    /* As in ACL LIST after the name; applied to a new user, each gives the same permissions. Both
-     * are kept because CONFIG SET can change redis-compatibility. */
-    char *text, *text_7_4;
+    /* As in ACL LIST after the name; applied to a new user, it gives the same permissions. */
+    char *text;
     struct quota_limits limits;
     struct quota *quota; /* a reference, set by users_set(); NULL if there are no limits */
     /* Set by users_set(). It changes whenever the user's key patterns or databases do. */
     uint32_t keys_version;
 };
-
-/* Returns the text for the current level of redis-compatibility. */
-const char *rules_text(const struct rules *rules);
 
 /* ---- building ---- */
 
@@ -145,8 +141,6 @@ bool rules_has_space(struct slice text);
 
 /* Formatted as in ACL GETUSER: "-@all +get", "~a* %R~b*", "&news". */
 char *rules_print_commands(const struct rules_selector *selector);
-/* The same permissions as rules_print_commands(), but with the rules as they were given. */
-char *rules_print_given(const struct rules_selector *selector);
 char *rules_print_keys(const struct rules_selector *selector);
 char *rules_print_channels(const struct rules_selector *selector);
 /* "alldbs", "db=0,2", or "" if no database is allowed. */

@@ -1,22 +1,19 @@
-/* A selector's allowed commands: set by command name or category, and printed in the same form. */
+/* A selector's allowed commands, set by command name or category. */
 #include <ctype.h>
-#include <limits.h>
 #include <stdlib.h>
 #include <string.h>
 #include "categories.h"
 #include "check.h"
 #include "reserve.h"
 #include "rules_private.h"
-#include "text.h"
 
 #define WORDS (RULES_COMMANDS_MAX / 64)
 
 static const struct rules_command *rows;
 static unsigned row_count;
-/* Command bitmaps per category. category_own has the category's members, except Bloom and JSON
- * commands, so that rules are printed as by Redis without modules. category_whole has the
- * commands that a +@ or -@ rule affects, which include the subcommands of member containers. */
-static uint64_t category_own[ACL_CATEGORIES][WORDS], category_whole[ACL_CATEGORIES][WORDS];
+/* For each category, a bitmap of the commands that a +@ or -@ rule affects. They include the
+ * subcommands of member containers. */
+static uint64_t category_whole[ACL_CATEGORIES][WORDS];
 /* For a subcommand of COMMANDLOG, the id of the same subcommand of SLOWLOG; otherwise 0. */
 static uint16_t prerequisites[RULES_COMMANDS_MAX];
 
@@ -50,15 +47,11 @@ void rules_commands_set(const struct rules_command *commands, unsigned count)
     rows = commands;
     row_count = count;
     prerequisites_set();
-    memset(category_own, 0, sizeof(category_own));
     memset(category_whole, 0, sizeof(category_whole));
     for (unsigned i = 0; i < count; i++) {
-        uint32_t own = commands[i].categories >> ACL_CORE_CATEGORIES ? 0 : commands[i].categories;
         uint32_t whole = commands[i].categories | commands[commands[i].parent].categories;
-        for (unsigned c = 0; c < ACL_CATEGORIES; c++) {
-            category_own[c][i / 64] |= (uint64_t)(own >> c & 1) << (i % 64);
+        for (unsigned c = 0; c < ACL_CATEGORIES; c++)
             category_whole[c][i / 64] |= (uint64_t)(whole >> c & 1) << (i % 64);
-        }
     }
 }
 
@@ -231,117 +224,4 @@ bool selector_grants_command(const struct rules_selector *selector, unsigned com
            (needed == 0 || selector_has_command(selector, needed) ||
             is_allowed_by_name(selector, rows[command].name) ||
             is_allowed_by_name(selector, rows[rows[command].parent].name));
-}
-
-/* ---- printing ---- */
-
-/* A selector is printed as the categories that best approximate it, followed by corrections for
- * single commands. Like Redis 7.0, this does not reproduce the original rules. */
-struct description {
-    struct text text;
-    struct rules_selector printed; /* the effect of the rules printed so far */
-    struct rules_selector left;    /* the selector without the printed categories */
-    uint32_t categories;           /* already printed */
-    bool adds;                     /* the text starts with -@all */
-};
-
-/* Counts the category's commands that a rule for the category would set correctly and
- * incorrectly. */
-static void category_count(const struct description *d, unsigned category, unsigned *right,
-                           unsigned *wrong)
-{
-    unsigned allowed = 0, all = 0;
-    for (unsigned w = 0; w < WORDS; w++) {
-        all += (unsigned)__builtin_popcountll(category_own[category][w]);
-        allowed += (unsigned)__builtin_popcountll(category_own[category][w] & d->left.commands[w]);
-    }
-    *right = d->adds ? allowed : all - allowed;
-    *wrong = all - *right;
-}
-
-/* Returns the category with the fewest wrong commands, and on a tie the most right ones. Returns -1
- * if none has more right than wrong. */
-static int category_best(const struct description *d)
-{
-    unsigned least_wrong = UINT_MAX, most_right = 0;
-    int best = -1;
-    for (int i = 0; i < ACL_CATEGORIES; i++) {
-        unsigned right, wrong;
-        if (d->categories >> i & 1)
-            continue;
-        category_count(d, (unsigned)i, &right, &wrong);
-        if (right > wrong &&
-            (wrong < least_wrong || (wrong == least_wrong && right > most_right))) {
-            best = i;
-            least_wrong = wrong;
-            most_right = right;
-        }
-    }
-    return best;
-}
-
-static void print_categories(struct description *d)
-{
-    int best;
-    while ((best = category_best(d)) >= 0) {
-        text_printf(&d->text, " %s@%s", d->adds ? "+" : "-", acl_category_names[best]);
-        d->categories |= 1u << best;
-        category_set(&d->printed, (unsigned)best, d->adds);
-        category_set(&d->left, (unsigned)best, !d->adds);
-    }
-}
-
-/* Returns true if the printed categories are right about all Bloom and JSON commands. */
-static bool covers_modules(const struct description *d, const struct rules_selector *selector)
-{
-    for (unsigned c = ACL_CORE_CATEGORIES; c < ACL_CATEGORIES; c++)
-        for (unsigned w = 0; w < WORDS; w++)
-            if (category_whole[c][w] & (selector->commands[w] ^ d->printed.commands[w]))
-                return false;
-    return true;
-}
-
-static void print_first_args(struct description *d, const struct rules_selector *selector,
-                             unsigned command)
-{
-    for (uint32_t i = 0; i < selector->first_arg_count; i++) {
-        if (selector->first_args[i].command == command)
-            text_printf(&d->text, " +%s|%s", rows[command].name, selector->first_args[i].text);
-    }
-}
-
-static void print_command(struct description *d, unsigned command, bool allowed)
-{
-    text_printf(&d->text, " %s%s", allowed ? "+" : "-", rows[command].name);
-    command_set(&d->printed, command, allowed);
-    given_add(&d->printed, slice_str(rows[command].name), allowed);
-}
-
-char *rules_print_commands(const struct rules_selector *selector)
-{
-    struct description d = {.adds = !selector->later_commands};
-    memcpy(d.left.commands, selector->commands, sizeof(d.left.commands));
-    selector_set_all_commands(&d.printed, !d.adds);
-    text_printf(&d.text, d.adds ? "-@all" : "+@all");
-    print_categories(&d);
-    /* Corrections would name commands that older versions and Redis 7 reject in a file. */
-    if (!covers_modules(&d, selector)) {
-        free(d.text.data);
-        return rules_print_given(selector);
-    }
-    for (unsigned i = 0; i < row_count; i++) {
-        bool allowed = selector_has_command(selector, i);
-        if (allowed != selector_has_command(&d.printed, i))
-            print_command(&d, i, allowed);
-        if (!allowed)
-            print_first_args(&d, selector, i);
-    }
-    /* Naming a command waives its prerequisite, so the text must preserve that effect too. */
-    for (unsigned i = 0; i < row_count; i++) {
-        bool granted = selector_grants_command(selector, i);
-        if (granted != selector_grants_command(&d.printed, i))
-            print_command(&d, i, granted);
-    }
-    free(d.printed.given);
-    return d.text.data;
 }

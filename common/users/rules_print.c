@@ -39,7 +39,7 @@ static void add_part(struct text *text, char *part)
     free(part);
 }
 
-char *rules_print_given(const struct rules_selector *selector)
+char *rules_print_commands(const struct rules_selector *selector)
 {
     struct text text = {0};
     text_printf(&text, "%s%s", selector->later_commands ? "+@all" : "-@all",
@@ -47,7 +47,7 @@ char *rules_print_given(const struct rules_selector *selector)
     return text.data;
 }
 
-static void add_selector(struct text *text, const struct rules_selector *selector, bool as_given)
+static void add_selector(struct text *text, const struct rules_selector *selector)
 {
     add_part(text, rules_print_keys(selector));
     if (!selector->all_channels)
@@ -58,36 +58,28 @@ static void add_selector(struct text *text, const struct rules_selector *selecto
         add_part(text, rules_print_databases(selector));
     else if (selector->databases.restricted)
         text_printf(text, "resetdbs ");
-    char *commands = as_given ? rules_print_given(selector) : rules_print_commands(selector);
+    char *commands = rules_print_commands(selector);
     text_printf(text, "%s", commands);
     free(commands);
 }
 
-char *rules_print(const struct rules *rules, enum compat_level level)
+char *rules_print(const struct rules *rules)
 {
-    bool is_7_4 = level == COMPAT_LEVEL_7_4;
-    bool sanitizes = is_7_4 ? !rules->skips_sanitizing : rules->sanitizes;
     struct text text = {0};
-    text_printf(&text, "%s%s%s%s", rules->enabled ? "on " : "off ",
+    text_printf(&text, "%s%s%s", rules->enabled ? "on " : "off ",
                 rules->any_password ? "nopass " : "",
-                rules->skips_sanitizing ? "skip-sanitize-payload " : "",
-                sanitizes ? "sanitize-payload " : "");
+                rules->skips_sanitizing ? "skip-sanitize-payload " : "sanitize-payload ");
     for (uint32_t i = 0; i < rules->password_count; i++) {
         char digits[PASSWORD_HASH_DIGITS];
         password_hash_print(&rules->passwords[i], digits);
         text_printf(&text, "#%.*s ", PASSWORD_HASH_DIGITS, digits);
     }
     add_part(&text, rules_print_limits(rules));
-    add_selector(&text, &rules->selectors[0], is_7_4);
+    add_selector(&text, &rules->selectors[0]);
     for (uint32_t i = 1; i < rules->selector_count; i++) {
         text_printf(&text, " (");
-        add_selector(&text, &rules->selectors[i], is_7_4);
+        add_selector(&text, &rules->selectors[i]);
         text_printf(&text, ")");
     }
     return text.data;
-}
-
-const char *rules_text(const struct rules *rules)
-{
-    return compat(COMPAT_ACL_RULES) ? rules->text_7_4 : rules->text;
 }

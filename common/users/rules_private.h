@@ -1,6 +1,5 @@
 /* Internal functions that modify a rule set before it is published. */
 #pragma once
-#include "compat.h"
 #include "rules.h"
 
 /* Adds a pattern. If it already exists, perms is added to its permissions. */
@@ -22,10 +21,10 @@ void rules_add_password(struct rules *rules, const struct password_hash *hash);
 bool rules_remove_password(struct rules *rules, const struct password_hash *hash);
 void rules_drop_passwords(struct rules *rules);
 
-/* Recomputes rules->everything, rules->fast and the texts. Call after each change. */
+/* Recomputes rules->everything, rules->fast and rules->text. Call after each change. */
 void rules_compile(struct rules *rules);
 /* ---- rules_print.c ---- */
-char *rules_print(const struct rules *rules, enum compat_level level);
+char *rules_print(const struct rules *rules);
 
 /* ---- rules_commands.c ---- */
 /* Allows or denies all commands, including those added by future versions. */

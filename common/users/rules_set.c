@@ -174,18 +174,12 @@ static void set_any_password(struct rules *rules, bool any)
     rules_drop_passwords(rules);
 }
 
-static void set_sanitizing(struct rules *rules, bool sanitizes)
-{
-    rules->sanitizes = sanitizes;
-    rules->skips_sanitizing = !sanitizes;
-}
-
 static void reset(struct rules *rules)
 {
     set_any_password(rules, false);
     rules->enabled = false;
     rules->limits = (struct quota_limits){0};
-    set_sanitizing(rules, true);
+    rules->skips_sanitizing = false;
     rules_drop_selectors(rules, 1);
     set_keys(&rules->selectors[0], false);
     set_channels(&rules->selectors[0], rules->open_channels);
@@ -200,9 +194,9 @@ static enum rules_error word_set(struct rules *rules, struct slice word)
     if (slice_equal_word(word, "on") || slice_equal_word(word, "off"))
         rules->enabled = word.len == 2;
     else if (slice_equal_word(word, "skip-sanitize-payload"))
-        set_sanitizing(rules, false);
+        rules->skips_sanitizing = true;
     else if (slice_equal_word(word, "sanitize-payload"))
-        set_sanitizing(rules, true);
+        rules->skips_sanitizing = false;
     else if (slice_equal_word(word, "nopass"))
         set_any_password(rules, true);
     else if (slice_equal_word(word, "resetpass"))

@@ -13,8 +13,7 @@ static const struct rules first_rules = {
     .enabled = true,
     .any_password = true,
     .everything = true,
-    .text = (char *)(uintptr_t) "on nopass ~* &* +@all",
-    .text_7_4 = (char *)(uintptr_t) "on nopass sanitize-payload ~* &* +@all",
+    .text = (char *)(uintptr_t)"on nopass sanitize-payload ~* &* +@all",
 };
 static uint32_t first_names[1];
 static struct users first = {

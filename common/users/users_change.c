@@ -55,7 +55,7 @@ bool users_change(struct slice name, const struct slice *words, uint32_t count, 
         rules_free(rules);
         return false;
     }
-    if (strlen(rules->text) > RULES_BYTES_MAX || strlen(rules->text_7_4) > RULES_BYTES_MAX) {
+    if (strlen(rules->text) > RULES_BYTES_MAX) {
         snprintf(err, USERS_ERROR_SIZE, "The user's ACL rules exceed the limit of %d bytes",
                  RULES_BYTES_MAX);
         rules_free(rules);

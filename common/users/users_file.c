@@ -231,7 +231,7 @@ static void print_line(struct text *text, struct slice name, const struct rules 
 {
     text_append(text, "user ", 5);
     text_append(text, (const char *)name.data, name.len);
-    text_printf(text, " %s\n", rules_text(rules));
+    text_printf(text, " %s\n", rules->text);
 }
 
 char *users_print(const struct users *users)
@@ -249,13 +249,12 @@ char *users_print(const struct users *users)
 static void print_words(struct text *text, struct slice name, const struct rules *rules,
                         const struct rules *of_default)
 {
-    if (slice_equal(name, slice_str(USERS_DEFAULT)) &&
-        strcmp(rules_text(rules), rules_text(of_default)) == 0)
+    if (slice_equal(name, slice_str(USERS_DEFAULT)) && strcmp(rules->text, of_default->text) == 0)
         return;
     text_append(text, (const char *)name.data, name.len);
     text_append(text, "\n", 1);
     size_t from = text->len;
-    text_printf(text, "%s\n\n", rules_text(rules));
+    text_printf(text, "%s\n\n", rules->text);
     for (size_t i = from; i < text->len; i++) {
         if (text->data[i] == ' ')
             text->data[i] = '\n';

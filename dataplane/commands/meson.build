@@ -35,7 +35,7 @@ command_rooms = {
     'zsets/zset_rows.c'),
   'bloom': files('bloom/bloom_args.c', 'bloom/bloom_read.c', 'bloom/bloom_write.c'),
   'server': files('server/capture.c', 'server/cluster.c', 'server/clusterscan.c', 'server/command_docs.c', 'server/command_getkeys.c',
-    'server/command_history.c', 'server/command_revisions.c',
+    'server/command_history.c',
     'server/config_cmd.c', 'server/databases.c', 'server/debug.c', 'server/debug_tests.c',
     'server/hotkeys_cmd.c', 'server/info.c',
     'server/info_node.c', 'server/info_tables.c', 'server/info_users.c',

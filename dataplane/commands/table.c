@@ -36,6 +36,7 @@
     {                     \
         __VA_ARGS__, NULL \
     }
+#define TIPS_ALL_NODES TIPS("request_policy:all_nodes", "response_policy:all_succeeded")
 
 static struct command commands[] = {
 #include "capture.def"

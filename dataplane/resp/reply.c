@@ -3,7 +3,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include "bytes_copy.h"
-#include "compat.h"
 #include "double_shortest.h"
 #include "error_counts.h"
 #include "hot.h"
@@ -356,9 +355,7 @@ static void double_text(struct reply *r, const char *text, size_t len)
 void reply_double(struct reply *r, double value)
 {
     char text[DOUBLE_TEXT_SIZE];
-    bool shortest = compat(COMPAT_SHORTEST_DOUBLES);
-    double_text(r, text,
-                shortest ? format_double_shortest(text, value) : format_double(text, value));
+    double_text(r, text, format_double_shortest(text, value));
 }
 
 void reply_double_human(struct reply *r, long double value)

@@ -4,7 +4,6 @@
 #include <string.h>
 #include "aof_resume.h"
 #include "clock.h"
-#include "compat.h"
 #include "gate.h"
 #include "log.h"
 #include "lua_values.h"
@@ -13,6 +12,7 @@
 #include "script_call.h"
 #include "script_pace.h"
 #include "script_run.h"
+#include "version.h"
 
 /* ---- redis.call(), redis.pcall() ---- */
 
@@ -111,8 +111,7 @@ static int api_set_repl(lua_State *L)
 {
     struct script_run *run = run_of(L, "redis.set_repl");
     if (lua_gettop(L) != 1)
-        return raise(L, compat(COMPAT_SCRIPT_ERRORS) ? "redis.set_repl() requires one argument."
-                                                     : "redis.set_repl() requires two arguments.");
+        return raise(L, "redis.set_repl() requires one argument.");
     int flags = (int)lua_tonumber(L, 1);
     if (flags & ~(REPL_AOF | REPL_REPLICA))
         return raise(L, "Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or "
@@ -135,8 +134,7 @@ static int api_log(lua_State *L)
         return raise(L, "First argument must be a number (log level).");
     int level = (int)lua_tonumber(L, 1);
     if (level < 0 || level > 3)
-        return raise(L,
-                     compat(COMPAT_SCRIPT_ERRORS) ? "Invalid log level." : "Invalid debug level.");
+        return raise(L, "Invalid log level.");
     luaL_Buffer text;
     luaL_buffinit(L, &text);
     for (int i = 2; i <= count; i++) {
@@ -186,20 +184,12 @@ static int os_clock(lua_State *L)
 
 /* ---- the tables "redis" and "server" ---- */
 
-/* Its address is the registry key of the set of real tables that have the version. */
-static char versioned;
-
-static void version_set(lua_State *L)
-{
-    lua_pushstring(L, compat_version());
-    lua_setfield(L, -2, "REDIS_VERSION");
-    lua_pushinteger(L, compat_version_number());
-    lua_setfield(L, -2, "REDIS_VERSION_NUM");
-}
-
 void redis_api_add_versions(lua_State *L, enum api_table table)
 {
-    version_set(L);
+    lua_pushliteral(L, VERSION_OF_REDIS);
+    lua_setfield(L, -2, "REDIS_VERSION");
+    lua_pushinteger(L, VERSION_OF_REDIS_NUMBER);
+    lua_setfield(L, -2, "REDIS_VERSION_NUM");
     if (table == API_SERVER) { /* the first Valkey release that has the name "server" */
         lua_pushliteral(L, "slotwire");
         lua_setfield(L, -2, "SERVER_NAME");
@@ -208,32 +198,6 @@ void redis_api_add_versions(lua_State *L, enum api_table table)
         lua_pushinteger(L, 0x070205);
         lua_setfield(L, -2, "VALKEY_VERSION_NUM");
     }
-    registry_get(L, &versioned);
-    lua_pushvalue(L, -2);
-    lua_pushboolean(L, true);
-    lua_rawset(L, -3);
-    lua_pop(L, 1);
-}
-
-static int versions_update(lua_State *L)
-{
-    registry_get(L, &versioned);
-    for (lua_pushnil(L); lua_next(L, -2) != 0;) {
-        lua_pop(L, 1);
-        version_set(L);
-    }
-    return 0;
-}
-
-void redis_api_follow_level(struct script_state *state)
-{
-    bool reports_7_4 = compat(COMPAT_VERSION);
-    state->unlimited = true;
-    if (lua_cpcall(state->L, versions_update, NULL) == 0)
-        state->reports_7_4 = reports_7_4;
-    else
-        lua_pop(state->L, 1); /* out of memory: the next run tries again */
-    state->unlimited = false;
 }
 
 const char *redis_api_name(enum api_table table)
@@ -288,9 +252,6 @@ static void api_table_open(lua_State *L, enum api_table table)
 
 void redis_api_open(lua_State *L)
 {
-    script_state_of(L)->reports_7_4 = compat(COMPAT_VERSION);
-    lua_newtable(L);
-    registry_set(L, &versioned);
     api_table_open(L, API_REDIS);
     api_table_open(L, API_SERVER);
     lua_createtable(L, 0, 1);

@@ -15,7 +15,5 @@ enum api_table { API_REDIS, API_SERVER };
 void redis_api_open(lua_State *L);
 /* Returns the name of the table's global. */
 const char *redis_api_name(enum api_table table);
-/* Sets the version constants in the real table on top of the stack, and keeps them current. */
+/* Sets the version constants in the real table on top of the stack. */
 void redis_api_add_versions(lua_State *L, enum api_table table);
-/* Updates the version constants after redis-compatibility has changed. Call it between runs. */
-void redis_api_follow_level(struct script_state *state);

@@ -9,7 +9,6 @@
 #include "claim.h"
 #include "clock.h"
 #include "cluster_view.h"
-#include "compat.h"
 #include "cut.h"
 #include "dispatch.h"
 #include "double_shortest.h"
@@ -83,14 +82,13 @@ static bool reject(struct script_run *run, lua_State *L, const struct command *c
 
 /* Formats a number as "%.17g" does or in its shortest form, and returns the length. Integers, the
  * usual case, avoid snprintf(), which takes longer than most commands. Only Redis 6 and earlier
- * replicate scripts, so a replicated script has 17 digits at every level. */
+ * replicate scripts, so a replicated script has 17 digits. */
 static size_t number_format(lua_State *L, char text[NUMBER_TEXT_SIZE], lua_Number number)
 {
     if (fabs(number) < 1e17 && number == (lua_Number)(int64_t)number &&
         (number != 0 || !signbit(number)))
         return format_i64(text, (int64_t)number);
-    if (!compat(COMPAT_SCRIPT_NUMBERS) || isnan(number) ||
-        call_is_applied(script_state_of(L)->running->call))
+    if (isnan(number) || call_is_applied(script_state_of(L)->running->call))
         return (size_t)snprintf(text, NUMBER_TEXT_SIZE, "%.17g", number);
     return format_double_shortest(text, number == 0 ? 0 : number); /* Redis 7.4 passes -0 as 0 */
 }
@@ -137,17 +135,9 @@ static const char *refusal_of_user(const struct script_run *run, const struct co
     return permit_script_text(permit, &call);
 }
 
-/* Returns true for the commands that Redis 7.0 forbids in scripts only because they can block. */
-static bool may_wait(const struct command *command)
-{
-    return command->flags & CMD_BLOCKING || strcmp(command->full_name, "wait") == 0;
-}
-
 static bool allowed_in_script(const struct command *command)
 {
-    if (likely_false(command->flags & CMD_NOSCRIPT))
-        return compat(COMPAT_SCRIPT_BLOCKING) && may_wait(command);
-    return command->nesting != NESTING_REFUSED;
+    return !(command->flags & CMD_NOSCRIPT) && command->nesting != NESTING_REFUSED;
 }
 
 /* Returns Redis's error if a script may not call this command, or NULL. */
@@ -244,9 +234,9 @@ static const char *redirect_refusal(lua_State *L, const struct call *call, enum 
     };
     if (cause == REDIRECT_STANDBY)
         return lua_pushfstring(L, "%s", text);
-    if (cause < count_of(precise) && precise[cause] && compat(COMPAT_CLUSTER_SCRIPT_ERRORS))
+    if (cause < count_of(precise) && precise[cause])
         return lua_pushfstring(L, precise[cause], call->command->full_name);
-    return cause == REDIRECT_UNSERVED || cause == REDIRECT_DOWN || cause == REDIRECT_DOWN_FOR_WRITES
+    return cause == REDIRECT_DOWN
                ? "ERR Script attempted to execute a command while the cluster is down"
                : "ERR Script attempted to access a non local key in a cluster node";
 }

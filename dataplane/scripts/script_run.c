@@ -2,7 +2,6 @@
 #include <lauxlib.h>
 #include <stdlib.h>
 #include "claim.h"
-#include "compat.h"
 #include "exec_worker.h"
 #include "fiber.h"
 #include "handler.h"
@@ -172,8 +171,6 @@ void script_run_hold(struct script_run *run)
 
 bool script_run_begin(struct script_run *run)
 {
-    if (likely_false(run->state->reports_7_4 != compat(COMPAT_VERSION)))
-        redis_api_follow_level(run->state);
     run->thread = thread_take(run->state);
     if (likely_false(!run->thread)) {
         script_state_collect(run->state, run->call);

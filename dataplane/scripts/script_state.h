@@ -46,7 +46,6 @@ struct script_state {
     bool refused;           /* an allocation has failed since the last full collection */
     size_t reported_bytes;  /* used_bytes as last reported to the store */
     bool unlimited;         /* limit_bytes is suspended for the node's own bookkeeping */
-    bool reports_7_4;       /* the version in its tables; see redis_api_follow_level() */
     uint32_t heap_failures; /* allocations that failed below the limit */
     int last_reference;     /* registry.h */
     lua_State *resumer;     /* the Lua thread that last resumed a coroutine */

@@ -1,5 +1,4 @@
 #include "object.h"
-#include "compat.h"
 #include "config.h"
 #include "intset.h"
 #include "list.h"
@@ -140,7 +139,7 @@ struct type_limits type_limits_of(const struct config *config)
         .hash_listpack_entries = config->hash_max_listpack_entries,
         .hash_listpack_value_bytes = (int64_t)config->hash_max_listpack_value,
         .set_intset_entries = config->set_max_intset_entries,
-        .set_listpack_entries = compat(COMPAT_SET_LISTPACK) ? config->set_max_listpack_entries : 0,
+        .set_listpack_entries = config->set_max_listpack_entries,
         .set_listpack_value_bytes = config->set_max_listpack_value,
         .list_listpack_size = (int)config->list_max_listpack_size,
         .list_compress_depth = (int)config->list_compress_depth,

@@ -32,7 +32,7 @@ size_t object_mem_bytes(enum obj_type type, const void *object);
 /* Returns an upper bound of the same without compression, to estimate the work of reading it. */
 size_t object_expanded_bytes(enum obj_type type, const void *object);
 enum obj_encoding object_encoding(enum obj_type type, const void *object);
-/* Returns the name that clients see at the node's compatibility level. */
+/* Returns the name that OBJECT ENCODING shows. */
 const char *object_encoding_name(enum obj_type type, enum obj_encoding encoding);
 
 /* A copy of an aggregate (COPY); NULL: no memory. It must not change meanwhile. */

@@ -3,7 +3,6 @@
 #include <stdlib.h>
 #include "bigstr.h"
 #include "bucket.h"
-#include "compat.h"
 #include "config.h"
 #include "embedded.h"
 #include "ks_memory.h"
@@ -19,6 +18,8 @@ struct bounds {
 
 bool restore_encodings_read(struct tool_client *c, struct restore_encodings *encodings)
 {
+    /* A 0.6.0 node at redis-compatibility 7.0 has other encodings, and config_set() refuses that.
+     */
     const redisReply *pairs = client_call(c, REDIS_REPLY_ARRAY,
                                           "CONFIG GET *-max-listpack-* set-max-intset-entries "
                                           "list-compress-depth stream-node-* redis-compatibility");
@@ -36,9 +37,6 @@ bool restore_encodings_read(struct tool_client *c, struct restore_encodings *enc
             encodings->known = false;
     }
     encodings->limits = type_limits_of(config);
-    /* type_limits_of() applies the compatibility level of this process, not that of the node. */
-    if (config->redis_compatibility == COMPAT_LEVEL_7_4)
-        encodings->limits.set_listpack_entries = config->set_max_listpack_entries;
     config_free(config);
     return true;
 }

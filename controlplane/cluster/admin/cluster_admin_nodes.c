@@ -22,18 +22,17 @@ static struct slice address_normalize(struct slice ip, char text[IP_ADDR_TEXT_SI
 void admin_meet(struct cluster *c, const struct cluster_admin *admin)
 {
     struct slice ip = admin->argv[1], text = admin->argv[2];
-    const char *tcp = c->config.short_meet_errors ? "" : "TCP ";
     bool merges = admin->argc > 3 && slice_equal_word(admin->argv[admin->argc - 1], "force");
     int64_t port, cport;
     if (!parse_i64(text, &port)) {
-        cluster_admin_error(c, admin, "Invalid %sbase port specified: %.*s", tcp,
+        cluster_admin_error(c, admin, "Invalid base port specified: %.*s",
                             (int)(text.len < 64 ? text.len : 64), (const char *)text.data);
         return;
     }
     cport = port <= 65535 ? port + BUS_PORT_OFFSET : 0;
     if (admin->argc - merges == 4 && !parse_i64(admin->argv[3], &cport)) {
         struct slice bus = admin->argv[3];
-        cluster_admin_error(c, admin, "Invalid %sbus port specified: %.*s", tcp,
+        cluster_admin_error(c, admin, "Invalid bus port specified: %.*s",
                             (int)(bus.len < 64 ? bus.len : 64), (const char *)bus.data);
         return;
     }

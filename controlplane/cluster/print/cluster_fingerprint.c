@@ -68,8 +68,7 @@ struct cluster_fingerprint cluster_fingerprint(const struct cluster *c,
     XXH3_state_t h;
     XXH3_INITSTATE(&h);
     XXH3_128bits_reset(&h);
-    const uint64_t all[] = {c->slots_generation, c->node_count, c->config.endpoint, c->config.tls,
-                            c->config.shards_by_id};
+    const uint64_t all[] = {c->slots_generation, c->node_count, c->config.endpoint, c->config.tls};
     XXH3_128bits_update(&h, all, sizeof(all));
     for (uint32_t i = 0; i < c->node_count; i++)
         add_node(&h, c, c->nodes[i], listing);

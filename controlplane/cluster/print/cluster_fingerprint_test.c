@@ -165,11 +165,8 @@ static void each_field_counts(void **state)
     check(c, 0);
     cluster_slots_take_all(c, primary, other);
     check(c, 0);
-    c->config.shards_by_id = true;
-    check(c, 0);
     memcpy(primary->shard_id, other->shard_id, sizeof(primary->shard_id));
     check(c, 0);
-    FLIP(c->config.shards_by_id);
 }
 
 int main(void)

@@ -271,7 +271,7 @@ static void shards_slots(const struct cluster *c, struct cluster_reply *r,
  * that has failed keeps its flag and its shard ID, but no slots. */
 static const struct cluster_node *shard_head(const struct cluster *c, const struct cluster_node *n)
 {
-    if (!c->config.shards_by_id || n->slot_count > 0 || !n->shard_id[0])
+    if (n->slot_count > 0 || !n->shard_id[0])
         return n;
     for (uint32_t i = 0; i < c->node_count; i++)
         if (node_has_slots(c->nodes[i]) && strcmp(c->nodes[i]->shard_id, n->shard_id) == 0)

@@ -2,7 +2,6 @@
 #include <stdio.h>
 #include <string.h>
 #include "bus_host.h"
-#include "compat.h"
 #include "config_lease.h"
 #include "networks.h"
 
@@ -175,8 +174,6 @@ bool cluster_settings_from(const struct config *c, struct cluster_config *s, cha
     s->repl_timeout_s = (uint32_t)c->repl_timeout_s;
     s->import_alone = c->migrate_replica_timeout_ms == 0;
     s->migration_log_max = (uint32_t)c->cluster_slot_migration_log_max_len;
-    s->shards_by_id = compat(COMPAT_CLUSTER_SHARDS);
-    s->short_meet_errors = compat(COMPAT_CLUSTER_MEET_ERRORS);
     s->arbiter = c->cluster_arbiter;
     s->sync_replication = c->sync_replication;
     s->min_sync_replicas = (uint32_t)c->min_sync_replicas;

@@ -53,8 +53,6 @@ struct cluster_config {
     uint16_t announce_port, announce_tls_port, announce_cport; /* 0: as above */
     char announce_hostname[BUS_EXT_TEXT_MAX + 1];
     struct bus_announced announced;
-    /* Rows of compat.def. */
-    bool shards_by_id, short_meet_errors;
     enum cluster_endpoint endpoint; /* cluster-preferred-endpoint-type */
     bool require_full_coverage, replica_no_failover, allow_replica_migration;
     uint32_t min_replicas_to_write;

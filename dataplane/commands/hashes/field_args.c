@@ -1,6 +1,5 @@
 #include "field_args.h"
 #include "aggregate.h"
-#include "compat.h"
 #include "expire_time.h"
 #include "hash.h"
 #include "set_options.h"
@@ -100,7 +99,7 @@ static bool expire_is_well_formed(struct call *c)
 bool field_args_expire(struct call *c, struct field_options *o)
 {
     *o = (struct field_options){.fields.width = 1};
-    if (compat(COMPAT_HEXPIRE_ERRORS) && !call_is_applied(c) && !expire_is_well_formed(c))
+    if (!call_is_applied(c) && !expire_is_well_formed(c))
         return false;
     for (uint32_t i = 3; i < c->argc;) {
         if (slice_equal_word(c->argv[i], "fields")) {

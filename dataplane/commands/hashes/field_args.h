@@ -1,5 +1,5 @@
 /* Argument parsing for the hash field TTL commands. The error texts are those of Redis 8, except
- * for COMPAT_HEXPIRE_ERRORS. */
+ * for a malformed HEXPIRE, which gets Redis 7.4's. */
 #pragma once
 #include "command.h"
 

@@ -3,7 +3,6 @@
 #include <math.h>
 #include <stdckdint.h>
 #include "check.h"
-#include "compat.h"
 #include "families.h"
 #include "field_expiry.h"
 #include "propagate.h"
@@ -69,7 +68,7 @@ static bool set_fields(struct call *c, int64_t *added)
         *added += result == HASH_ADDED;
         call_pace(c, work_cost(c->argv[i + 1].len));
     }
-    if (c->argc / 2 - 1 > limits.hash_listpack_entries && compat(COMPAT_ENCODING_BY_ARGUMENTS))
+    if (c->argc / 2 - 1 > limits.hash_listpack_entries)
         (void)!hash_convert(a.object);
     if (!aggregate_close_event(c, &a, true, NOTIFY_HASH, "hset"))
         return false;

@@ -5,7 +5,6 @@
 #include "bigstr.h"
 #include "blocking.h"
 #include "check.h"
-#include "compat.h"
 #include "databases.h"
 #include "entry_copy.h"
 #include "eviction_policy.h"
@@ -295,21 +294,13 @@ static bool copy_parse(struct call *c, bool *replace)
         if (slice_equal_word(c->argv[i], "replace")) {
             *replace = true;
         } else if (slice_equal_word(c->argv[i], "db") && i + 1 < c->argc) {
-            /* Redis 7.0 refuses any other database below, once all options are parsed. */
-            bool other = is_single_database_cluster(c) && !compat(COMPAT_CLUSTER_COPY_ERROR) &&
-                         parse_i64(c->argv[i + 1], &db) && db > 0 &&
-                         db < c->worker->config->databases;
-            if (!other && !database_parse(c, c->argv[i + 1], &db))
+            if (!database_parse(c, c->argv[i + 1], &db))
                 return false;
             i++;
         } else {
             reply_error(c->reply, REPLY_SYNTAX);
             return false;
         }
-    }
-    if (is_single_database_cluster(c) && db != 0) {
-        reply_error(c->reply, "ERR Copying to another database is not allowed in cluster mode");
-        return false;
     }
     if (db != c->database || !slice_equal(c->argv[1], c->argv[2]))
         return true;

@@ -1,5 +1,4 @@
 #include "scan_elements.h"
-#include "compat.h"
 #include "gate.h"
 #include "hash.h"
 #include "numbers.h"
@@ -67,13 +66,13 @@ bool scan_cursor_parse(struct slice text, uint64_t *cursor)
             __builtin_add_overflow(value, (uint64_t)digit, &value))
             return false;
     }
-    *cursor = negative ? 0 - value : value;
-    return (text.len > 0 && (!negative || value == 0)) || !compat(COMPAT_SCAN_CURSOR);
+    *cursor = value;
+    return text.len > 0 && (!negative || value == 0);
 }
 
 void scan_reject_option(struct call *c, struct slice word)
 {
-    if (slice_equal_word(word, "novalues") && compat(COMPAT_SCAN_NOVALUES_ERROR))
+    if (slice_equal_word(word, "novalues"))
         reply_error(c->reply, "ERR NOVALUES option can only be used in HSCAN");
     else
         reply_error(c->reply, REPLY_SYNTAX);

@@ -8,7 +8,7 @@ typedef uint64_t (*scan_step)(const void *object, uint64_t cursor,
                               void (*each)(void *arg, const struct dict_item *item), void *arg);
 
 /* A cursor as strtoul() reads it, which is what Redis takes: a sign and leading zeros are fine,
- * blanks are not. At level 7.4, a negative or empty cursor is invalid. */
+ * blanks are not. A negative or empty cursor is invalid. */
 bool scan_cursor_parse(struct slice text, uint64_t *cursor);
 /* Replies with the error for an option that the command does not take. */
 void scan_reject_option(struct call *c, struct slice word);

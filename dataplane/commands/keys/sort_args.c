@@ -2,7 +2,6 @@
 #include <math.h>
 #include <stdlib.h>
 #include "charconv.h"
-#include "compat.h"
 #include "families.h"
 #include "keyhash.h"
 #include "numbers.h"
@@ -81,10 +80,10 @@ static bool refuse_pattern(struct call *c, const char *option, struct slice patt
         return false;
     /* As in Redis, it is read as a glob, although only '*' is special to SORT. */
     if (c->worker->node->cluster && scan_pattern_slot(pattern) != key_slot(c->argv[1]))
-        reply_errorf(c->reply, "ERR %s option of SORT denied in Cluster mode%s.", option,
-                     compat(COMPAT_SORT_SLOT_ERROR)
-                         ? " when keys formed by the pattern may be in different slots"
-                         : "");
+        reply_errorf(c->reply,
+                     "ERR %s option of SORT denied in Cluster mode when keys formed by the pattern "
+                     "may be in different slots.",
+                     option);
     else if (!call_may_read_all(c))
         reply_errorf(c->reply, "ERR %s option of SORT denied due to insufficient ACL permissions.",
                      option);

@@ -1,6 +1,5 @@
 #include "debug_tests.h"
 #include <stdatomic.h>
-#include "compat.h"
 #include "hash.h"
 #include "numbers.h"
 #include "set.h"
@@ -55,15 +54,10 @@ static void protocol_push(struct reply *r)
         return;
     }
     /* A push is not a reply, so the command needs one as well. */
-    static const char text[] = "Some real reply following the push reply";
-    bool reply_first = compat(COMPAT_DEBUG_PUSH);
-    if (reply_first)
-        reply_bulk_str(r, text);
+    reply_bulk_str(r, "Some real reply following the push reply");
     reply_push(r, 2);
     reply_bulk_str(r, "server-cpu-usage");
     reply_i64(r, 42);
-    if (!reply_first)
-        reply_bulk_str(r, text);
 }
 
 static void protocol_string(struct reply *r)

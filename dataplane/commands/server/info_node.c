@@ -11,7 +11,6 @@
 #include "clock.h"
 #include "cluster_secret.h"
 #include "cluster_view.h"
-#include "compat.h"
 #include "defrag_status.h"
 #include "functions.h"
 #include "info.h"
@@ -110,7 +109,7 @@ void info_server(const struct worker *w, struct text *t)
                 "monotonic_clock:TSC @ %llu ticks/us\r\n"
                 "multiplexing_api:%s\r\n"
                 "atomicvar_api:c11-builtin\r\n",
-                compat_version(), version_commit.hash, version_commit.dirty,
+                VERSION_OF_REDIS, version_commit.hash, version_commit.dirty,
                 node->cluster != NULL ? "cluster" : "standalone", os.sysname, os.release,
                 os.machine, sizeof(void *) * 8, (unsigned long long)(clock_tsc_hz() / 1000000),
                 w->config->kernel_sockets ? "epoll" : "dpdk");
@@ -598,11 +597,8 @@ void info_keyspace(const struct worker *w, struct text *t)
         struct ks_size size = ks_size(k, i);
         if (size.keys == 0)
             continue;
-        text_printf(t, "db%u:keys=%llu,expires=%llu,avg_ttl=%.0f", i, (unsigned long long)size.keys,
-                    (unsigned long long)size.expiring, ks_expiry_means(k, i).ttl_ms);
-        uint64_t timed = ks_timed(k, i);
-        if (timed > 0 || compat(COMPAT_ZERO_FIELDS))
-            text_printf(t, ",subexpiry=%llu", (unsigned long long)timed);
-        text_printf(t, "\r\n");
+        text_printf(t, "db%u:keys=%llu,expires=%llu,avg_ttl=%.0f,subexpiry=%llu\r\n", i,
+                    (unsigned long long)size.keys, (unsigned long long)size.expiring,
+                    ks_expiry_means(k, i).ttl_ms, (unsigned long long)ks_timed(k, i));
     }
 }

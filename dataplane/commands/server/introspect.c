@@ -5,7 +5,6 @@
 #include <stdio.h>
 #include "call_glob.h"
 #include "check.h"
-#include "command_revisions.h"
 #include "families.h"
 #include "kept_replies.h"
 #include "modules.h"
@@ -229,15 +228,15 @@ static void reply_command_alone(struct reply *r, const struct command *cmd)
     reply_array(r, 10);
     reply_bulk_str(r, cmd->full_name);
     reply_i64(r, cmd->arity);
-    struct command_description described = command_described(cmd);
-    reply_flags(r, command_flag_names, described.flags);
+    uint32_t unsaid = cmd->flags & CMD_LOADING_UNSAID ? CMD_LOADING : 0;
+    reply_flags(r, command_flag_names, cmd->flags & ~unsaid);
     reply_i64(r, first);
     reply_i64(r, last);
     reply_i64(r, step);
     reply_categories(r, cmd->acl);
-    reply_set(r, tip_count(described.tips));
-    for (uint64_t i = 0; i < tip_count(described.tips); i++)
-        reply_bulk_str(r, described.tips[i]);
+    reply_set(r, tip_count(cmd->tips));
+    for (uint64_t i = 0; i < tip_count(cmd->tips); i++)
+        reply_bulk_str(r, cmd->tips[i]);
     reply_key_specs(r, cmd);
 }
 

@@ -1,6 +1,5 @@
 /* LOLWUT: a random drawing of crossing wires. */
 #include "aggregate.h"
-#include "compat.h"
 #include "families.h"
 #include "numbers.h"
 #include "rng.h"
@@ -46,7 +45,7 @@ void cmd_lolwut(struct call *c)
     rng_seed(&rng, c->worker->now_us);
     for (int64_t row = 0; row < rows; row++)
         draw_row(&drawing, &rng, wires);
-    text_printf(&drawing, "\nslotwire " SLOTWIRE_VERSION ", as Redis ver. %s\n", compat_version());
+    text_printf(&drawing, "\nslotwire " SLOTWIRE_VERSION ", as Redis ver. %s\n", VERSION_OF_REDIS);
     reply_verbatim(c->reply, slice_from(drawing.data, drawing.len));
     free(drawing.data);
 }

@@ -2,7 +2,6 @@
  * latency_cmd.c, memory_cmd.c, debug.c. */
 #include "admin_ask.h"
 #include "clock.h"
-#include "compat.h"
 #include "families.h"
 #include "numbers.h"
 #include "script_time.h"
@@ -11,7 +10,7 @@
 void cmd_time(struct call *c)
 {
     int64_t us = clock_wall_us();
-    if (call_is_of_script(c) && compat(COMPAT_SCRIPT_TIME))
+    if (call_is_of_script(c))
         us = script_frozen_time_us(c, us);
     reply_array(c->reply, 2);
     reply_bulk_i64(c->reply, us / 1000000);

@@ -4,7 +4,6 @@
 #include "acl_log.h"
 #include "admin_ask.h"
 #include "aggregate.h"
-#include "compat.h"
 #include "families.h"
 #include "numbers.h"
 #include "permit.h"
@@ -97,7 +96,7 @@ void cmd_acl_list(struct call *c)
     reply_array(c->reply, users->count);
     for (uint32_t i = 0; i < users->count; i++) {
         const struct users_row *row = &users->rows[users->by_name[i]];
-        struct slice text = slice_str(rules_text(row->rules));
+        struct slice text = slice_str(row->rules->text);
         reply_bulk_begin(c->reply, 6 + row->name.len + text.len);
         reply_raw(c->reply, slice_str("user "));
         reply_raw(c->reply, row->name);
@@ -127,9 +126,7 @@ static bool restricts_databases(const struct rules *rules)
 static void reply_selector(struct reply *r, const struct rules_selector *selector,
                            bool with_databases)
 {
-    reply_text(r, "commands",
-               compat(COMPAT_ACL_RULES) ? rules_print_given(selector)
-                                        : rules_print_commands(selector));
+    reply_text(r, "commands", rules_print_commands(selector));
     reply_text(r, "keys", rules_print_keys(selector));
     reply_text(r, "channels", rules_print_channels(selector));
     if (with_databases)
@@ -138,16 +135,12 @@ static void reply_selector(struct reply *r, const struct rules_selector *selecto
 
 static void reply_flags(struct reply *r, const struct rules *rules)
 {
-    bool sanitizes = compat(COMPAT_ACL_SANITIZE) ? !rules->skips_sanitizing : rules->sanitizes;
     reply_bulk_str(r, "flags");
-    reply_set(r, 1ull + rules->any_password + rules->skips_sanitizing + sanitizes);
+    reply_set(r, 2ull + rules->any_password);
     reply_bulk_str(r, rules->enabled ? "on" : "off");
     if (rules->any_password)
         reply_bulk_str(r, "nopass");
-    if (rules->skips_sanitizing)
-        reply_bulk_str(r, "skip-sanitize-payload");
-    if (sanitizes)
-        reply_bulk_str(r, "sanitize-payload");
+    reply_bulk_str(r, rules->skips_sanitizing ? "skip-sanitize-payload" : "sanitize-payload");
 }
 
 void cmd_acl_getuser(struct call *c)
@@ -219,9 +212,8 @@ void cmd_acl_cat(struct call *c)
 static void reply_permit(struct call *c, enum permit permit, const struct command *cmd,
                          struct slice refused)
 {
-    char text[PERMIT_USER_SIZE + 384], user[PERMIT_USER_SIZE] = "This user";
-    if (compat(COMPAT_ACL_ERRORS) || permit == PERMIT_NO_DATABASE)
-        permit_user_text(c->argv[2], user);
+    char text[PERMIT_USER_SIZE + 384], user[PERMIT_USER_SIZE];
+    permit_user_text(c->argv[2], user);
     int len = refused.len < 256 ? (int)refused.len : 256;
     if (permit == PERMIT_GIVEN)
         reply_ok(c->reply);

@@ -3,12 +3,12 @@
 #include "aggregate.h"
 #include "blocking.h"
 #include "client_attr.h"
-#include "compat.h"
 #include "monitor.h"
 #include "meter.h"
 #include "numbers.h"
 #include "session.h"
 #include "subscribe.h"
+#include "version.h"
 
 void cmd_ping(struct call *c)
 {
@@ -146,11 +146,10 @@ static bool hello_is_logged_in(struct call *c)
 {
     if (!session_needs_auth(c->session))
         return true;
-    reply_errorf(c->reply,
-                 "NOAUTH HELLO must be called with the client already authenticated, otherwise the "
-                 "HELLO %sAUTH <user> <pass> option can be used to authenticate the client and "
-                 "select the RESP protocol version at the same time",
-                 compat(COMPAT_HELLO) ? "<proto> " : "");
+    reply_error(c->reply,
+                "NOAUTH HELLO must be called with the client already authenticated, otherwise the "
+                "HELLO <proto> AUTH <user> <pass> option can be used to authenticate the client "
+                "and select the RESP protocol version at the same time");
     return false;
 }
 
@@ -166,10 +165,8 @@ static bool hello_apply(struct call *c, struct hello_options options)
     return !row || log_in(c, users, row);
 }
 
-/* Redis 7.0 applies each option as it parses it, so the options before an error take effect. */
 static bool hello_options(struct call *c)
 {
-    bool atomic = compat(COMPAT_HELLO);
     struct hello_options options = {0};
     for (uint32_t i = 2; i < c->argc; i++) {
         uint32_t left = c->argc - 1 - i;
@@ -186,11 +183,6 @@ static bool hello_options(struct call *c)
                          (const char *)c->argv[i].data);
             return false;
         }
-        if (atomic)
-            continue;
-        if (!hello_apply(c, options))
-            return false;
-        options = (struct hello_options){0};
     }
     return (options.login || hello_is_logged_in(c)) && hello_apply(c, options);
 }
@@ -203,7 +195,7 @@ static void hello_reply(struct call *c)
     reply_bulk_str(r, "server");
     reply_bulk_str(r, "redis");
     reply_bulk_str(r, "version");
-    reply_bulk_str(r, compat_version());
+    reply_bulk_str(r, VERSION_OF_REDIS);
     reply_bulk_str(r, "proto");
     reply_i64(r, r->protocol);
     reply_bulk_str(r, "id");

@@ -9,7 +9,6 @@
 #include <string.h>
 #include <cmocka.h>
 #include "cluster_view.h"
-#include "compat.h"
 #include "follow_view.h"
 #include "test_node.h"
 #include "tracking_private.h"
@@ -100,15 +99,13 @@ static void test_blocked_reads_are_tracked(void **state)
     assert_totals(0, 0, 0);
 }
 
-/* At level 7.4 the reply can contain other streams than the one that woke the client. */
+/* The reply can contain other streams than the one that woke the client. */
 static void test_all_streams_of_a_woken_read_are_tracked(void **state)
 {
-    atomic_store(&compat_published_level, COMPAT_LEVEL_7_4);
     TEST_SAYS(near, "CLIENT TRACKING on\r\nXREAD BLOCK 0 STREAMS x y $ $\r\n", "+OK\r\n");
     TEST_SEND(other, "MULTI\r\nXADD x 1-1 f v\r\nXADD y 2-1 f v\r\nEXEC\r\n");
     const char *reply = test_replies(near, NULL);
     assert_true(strstr(reply, "1-1") && strstr(reply, "2-1"));
-    atomic_store(&compat_published_level, COMPAT_LEVEL_7_0);
     TEST_SEND(other, "XADD y 2-2 f v\r\nXADD x 1-2 f v\r\n");
     TEST_SAYS(near, "", OLD("y") OLD("x"));
 }

@@ -1,7 +1,6 @@
 /* Commands on single sets. Those on several stand in set_algebra.c, random ones in set_random.c. */
 #include "set.h"
 #include "aggregate.h"
-#include "compat.h"
 #include "families.h"
 #include "scan_elements.h"
 #include "table_prefetch.h"
@@ -19,7 +18,7 @@ void cmd_sadd(struct call *c)
     int64_t added = 0;
     if (!aggregate_open(c, &c->keys[0], OBJ_SET, &a))
         return;
-    bool expects = c->argc > 3 && compat(COMPAT_ENCODING_BY_ARGUMENTS);
+    bool expects = c->argc > 3;
     if (expects)
         set_expect(a.object, c->argv[2], c->argc - 2, &limits);
     struct listpack_finder at;

@@ -3,7 +3,6 @@
 #include "aggregate.h"
 #include "call_sort.h"
 #include "check.h"
-#include "compat.h"
 #include "families.h"
 #include "set.h"
 
@@ -303,7 +302,7 @@ static struct set *intersection_of(struct call *c, struct sources *s)
         return result;
     intersection_init(&x, c, s);
     /* The result has the order of the smallest set, unless all its members are integers. */
-    bool ordered = compat(COMPAT_SET_LISTPACK) && set_encoding(s->set[0]) != ENC_INTSET;
+    bool ordered = set_encoding(s->set[0]) != ENC_INTSET;
     if (ordered)
         set_start_listpack(result);
     set_builder_init(&b, result, call_type_limits(c));

@@ -1,7 +1,6 @@
 /* SPOP and SRANDMEMBER. */
 #include "aggregate.h"
 #include "frozen_hooks.h"
-#include "compat.h"
 #include "families.h"
 #include "propagate.h"
 #include "random_elements.h"
@@ -63,7 +62,7 @@ static struct set *draw_members(struct call *c, const struct set *s, uint64_t co
     char text[NUMBER_TEXT_SIZE];
     struct type_limits limits = call_type_limits(c);
     struct set *drawn = set_new();
-    if (drawn && compat(COMPAT_SET_LISTPACK) && set_encoding(s) != ENC_INTSET)
+    if (drawn && set_encoding(s) != ENC_INTSET)
         set_start_listpack(drawn);
     while (drawn && set_count(drawn) < count) {
         if (set_add(drawn, random_member(c, s, text), &limits) == SET_NO_MEMORY) {

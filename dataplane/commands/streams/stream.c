@@ -2,7 +2,6 @@
  * stream_pending.c, XINFO in stream_info.c. */
 #include <stdlib.h>
 #include "blocking.h"
-#include "compat.h"
 #include "dump_payload.h"
 #include "families.h"
 #include "notify.h"
@@ -365,8 +364,8 @@ static const char *setid_conflict(struct call *c, const struct xstream *s,
                                   const struct setid_args *a)
 {
     struct pace pace = call_pacer(c);
-    if (compat(COMPAT_XSETID_DELETED) && !call_is_applied(c) &&
-        xstream_id_compare(a->id, s->max_deleted_id) < 0)
+    /* Redis 7.0 and slotwire 0.6.0 accept such an ID, so their AOFs and replicas may have it. */
+    if (!call_is_applied(c) && xstream_id_compare(a->id, s->max_deleted_id) < 0)
         return "ERR The ID specified in XSETID is smaller than current max_deleted_entry_id";
     if (s->length == 0)
         return NULL;

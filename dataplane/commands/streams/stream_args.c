@@ -1,7 +1,6 @@
 #include "stream_args.h"
 #include <errno.h>
 #include <stdlib.h>
-#include "compat.h"
 #include "gate.h"
 #include "notify.h"
 #include "propagate.h"
@@ -345,7 +344,7 @@ struct xstream_consumer *stream_consumer_get(struct call *c, struct aggregate *a
 bool stream_consumer_visit(struct call *c, struct aggregate *a, struct xstream_group *g,
                            struct slice name)
 {
-    if (!compat(COMPAT_CONSUMER_CREATION) || call_is_applied(c))
+    if (call_is_applied(c))
         return false;
     size_t before = g->consumers.count;
     const struct xstream_consumer *consumer = stream_consumer_get(c, a, g, name);

@@ -77,7 +77,7 @@ void reply_no_group_for_key(struct call *c, struct slice key, struct slice group
 /* The consumer, seen now, made if it is not there; NULL: no memory. */
 struct xstream_consumer *stream_consumer_get(struct call *c, struct aggregate *a,
                                              struct xstream_group *g, struct slice name);
-/* For a read or claim without a result: at level 7.4, creates the consumer or marks it as seen.
+/* For a read or claim without a result: creates the consumer or marks it as seen.
  * Returns true if it was created, which has then been propagated. Such a command succeeds even if
  * there is no memory for the consumer. */
 bool stream_consumer_visit(struct call *c, struct aggregate *a, struct xstream_group *g,

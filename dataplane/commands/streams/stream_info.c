@@ -1,5 +1,4 @@
 /* XINFO: what a stream, its groups and its consumers are like. */
-#include "compat.h"
 #include "families.h"
 #include "stream_args.h"
 #include "xstream_idmp.h"
@@ -77,7 +76,6 @@ static void pair_pending(struct call *c, const struct ordered_map *pending, uint
 static void reply_full_group(struct call *c, const struct xstream *s, const struct xstream_group *g,
                              uint64_t count)
 {
-    bool activity = compat(COMPAT_CONSUMER_ACTIVITY);
     reply_map(c->reply, g->released > 0 ? 8 : 7);
     pair_name(c, g->name, g->name_len);
     pair_id(c, "last-delivered-id", g->last_id);
@@ -90,11 +88,10 @@ static void reply_full_group(struct call *c, const struct xstream *s, const stru
     reply_array(c->reply, g->consumers.count);
     for (struct ordered_pos at = ordered_map_first(&g->consumers); at.leaf; at = ordered_next(at)) {
         const struct xstream_consumer *consumer = ordered_row(at)->value;
-        reply_map(c->reply, activity ? 5 : 4);
+        reply_map(c->reply, 5);
         pair_name(c, consumer->name, consumer->name_len);
         pair_i64(c, "seen-time", (uint64_t)consumer->seen_ms);
-        if (activity)
-            pair_i64(c, "active-time", (uint64_t)consumer->active_ms);
+        pair_i64(c, "active-time", (uint64_t)consumer->active_ms);
         pair_i64(c, "pel-count", consumer->pending.count);
         pair_pending(c, &consumer->pending, count, true);
         call_pace(c, 4);
@@ -242,17 +239,15 @@ void cmd_xinfo_consumers(struct call *c)
     }
     if (call_is_long(c, 4 * (uint64_t)g->consumers.count))
         return;
-    bool activity = compat(COMPAT_CONSUMER_ACTIVITY);
     reply_array(c->reply, g->consumers.count);
     for (struct ordered_pos at = ordered_map_first(&g->consumers); at.leaf; at = ordered_next(at)) {
         const struct xstream_consumer *consumer = ordered_row(at)->value;
-        reply_map(c->reply, activity ? 4 : 3);
+        reply_map(c->reply, 4);
         pair_name(c, consumer->name, consumer->name_len);
         pair_i64(c, "pending", consumer->pending.count);
         pair_i64(c, "idle", elapsed_ms(c, consumer->seen_ms));
-        if (activity)
-            pair_i64(c, "inactive",
-                     consumer->active_ms == -1 ? (uint64_t)-1 : elapsed_ms(c, consumer->active_ms));
+        pair_i64(c, "inactive",
+                 consumer->active_ms == -1 ? (uint64_t)-1 : elapsed_ms(c, consumer->active_ms));
         call_pace(c, 4);
     }
 }

@@ -1,7 +1,6 @@
 /* What tests/conformance/streams.py cannot compare with Redis: clocks, memory and the two levels.
  */
 #include <stdio.h>
-#include "compat.h"
 #include "field_expiry.h"
 #include "keyspace.h"
 #include "metrics.h"
@@ -15,24 +14,15 @@
         FIELD("idle", "4", idle) FIELD("inactive", "8", inactive)
 #define ENTRY_1 "*1\r\n*2\r\n$1\r\ns\r\n*1\r\n*2\r\n$3\r\n1-0\r\n*2\r\n$1\r\na\r\n$1\r\n1\r\n"
 
-static void level_set(enum compat_level level)
-{
-    atomic_store(&compat_published_level, level);
-}
-
 static int setup_stream(void **state)
 {
     setup(state);
-    level_set(COMPAT_LEVEL_7_0);
     SAYS("XGROUP CREATE s g 0 MKSTREAM", OK);
     return 0;
 }
 
 static void test_consumer_times(void **state)
 {
-    SAYS("XREADGROUP GROUP g c STREAMS s >", "*-1\r\n");
-    SAYS("XINFO CONSUMERS s g", "*0\r\n");
-    level_set(COMPAT_LEVEL_7_4);
     SAYS("XREADGROUP GROUP g c STREAMS s >", "*-1\r\n");
     test_node_advance(node, 10);
     SAYS("XINFO CONSUMERS s g", CONSUMER("0", "10", "-1"));
@@ -42,10 +32,6 @@ static void test_consumer_times(void **state)
     SAYS("XCLAIM s g c 0 9-9", "*0\r\n");
     test_node_advance(node, 5);
     SAYS("XINFO CONSUMERS s g", CONSUMER("1", "5", "25"));
-    SAYS("XACK s g 1-0", ":1\r\n");
-    level_set(COMPAT_LEVEL_7_0);
-    SAYS("XREADGROUP GROUP g c STREAMS s >", "*-1\r\n");
-    SAYS("XINFO CONSUMERS s g", CONSUMER_7_0("5"));
 }
 
 static void test_last_entry(void **state)
@@ -189,12 +175,9 @@ static void test_xnack_wakes_a_claiming_reader(void **state)
     struct test_client *reader = test_connect(node, 0);
     SAYS("XADD s 1-0 a 1", "$3\r\n1-0\r\n");
     SAYS("XREADGROUP GROUP g c STREAMS s >", ENTRY_1);
-    for (int level = COMPAT_LEVEL_7_0; level <= COMPAT_LEVEL_7_4; level++) {
-        level_set((enum compat_level)level);
-        TEST_SAYS(reader, "XREADGROUP GROUP g d BLOCK 0 CLAIM 5000 STREAMS s >\r\n", "");
-        SAYS("XNACK s g SILENT IDS 1 1-0", ":1\r\n");
-        assert_non_null(strstr(test_replies(reader, NULL), "1-0"));
-    }
+    TEST_SAYS(reader, "XREADGROUP GROUP g d BLOCK 0 CLAIM 5000 STREAMS s >\r\n", "");
+    SAYS("XNACK s g SILENT IDS 1 1-0", ":1\r\n");
+    assert_non_null(strstr(test_replies(reader, NULL), "1-0"));
 }
 
 int main(void)

@@ -1,7 +1,6 @@
 /* XREAD and XREADGROUP: what is new in streams, and waiting for it. */
 #include <stdlib.h>
 #include "blocking.h"
-#include "compat.h"
 #include "families.h"
 #include "propagate.h"
 #include "reserve.h"
@@ -43,12 +42,11 @@ static bool parse_streams(struct call *c, struct read_args *r, uint32_t at)
     r->stream_count = words / 2;
     if (words % 2 == 0)
         return true;
-    bool named = compat(COMPAT_XREAD_ERRORS);
     const char *name = r->of_group ? "'xreadgroup'" : "'xread'";
     reply_errorf(c->reply,
                  "ERR Unbalanced %s list of streams: for each stream key an ID or '%c' must be "
                  "specified.",
-                 named ? name : "XREAD", named && r->of_group ? '>' : '$');
+                 name, r->of_group ? '>' : '$');
     return false;
 }
 
@@ -103,12 +101,6 @@ static bool parse_read(struct call *c, struct read_args *r)
     for (uint32_t at = 1; at < c->argc && r->streams_at == 0; at++) {
         bool more = at + 1 < c->argc;
         if (more && slice_equal_word(c->argv[at], "block")) {
-            if (call_is_of_script(c) && !compat(COMPAT_SCRIPT_BLOCKING)) {
-                reply_errorf(c->reply,
-                             "ERR %.*s command is not allowed with BLOCK option from scripts",
-                             (int)c->argv[0].len, (const char *)c->argv[0].data);
-                return false;
-            }
             if (!call_timeout_ms(c, c->argv[++at], &r->timeout_ms))
                 return false;
             r->blocks = true;
@@ -140,7 +132,7 @@ static bool parse_from(struct call *c, const struct read_args *r, uint32_t i, st
         reply_no_group(c, c->keys[i].name, r->group, " in XREADGROUP with GROUP option");
         return false;
     }
-    from->is_last = slice_equal_word(text, "+") && (!r->of_group || compat(COMPAT_XREAD_ERRORS));
+    from->is_last = slice_equal_word(text, "+");
     if (from->is_last || slice_equal_word(text, "$")) {
         if (r->of_group) {
             reply_errorf(c->reply,
@@ -502,8 +494,7 @@ static void read_streams(struct call *c, bool of_group)
         wait_on(c, &r);
         return;
     }
-    if (c->ready &&
-        (!compat(COMPAT_WOKEN_READS_ALL_KEYS) || (of_group && any_stream_is_promised(c)))) {
+    if (c->ready && of_group && any_stream_is_promised(c)) {
         read_ready(c, &r);
         return;
     }

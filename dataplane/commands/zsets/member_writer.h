@@ -3,7 +3,6 @@
  *
  * Owner: the call. */
 #pragma once
-#include "compat.h"
 #include "double_shortest.h"
 #include "handler.h"
 #include "zset_args.h"
@@ -16,14 +15,6 @@ struct member_writer {
     uint32_t cost; /* since the last yield point */
     bool with_scores;
 };
-
-/* Writes the text of reply_double(), and returns its length. */
-static inline size_t score_format(char text[DOUBLE_TEXT_SIZE], double score)
-{
-    if (compat(COMPAT_SHORTEST_DOUBLES))
-        return format_double_shortest(text, score);
-    return format_double(text, score);
-}
 
 static hot_inline void member_writer_begin(struct member_writer *w, struct call *c,
                                            bool with_scores)
@@ -44,7 +35,7 @@ static hot_inline bool member_writer_add(struct member_writer *w, struct slice m
     } else {
         reply_bulks_add(&w->bulks, member);
         if (w->with_scores)
-            reply_bulks_add(&w->bulks, slice_from(text, score_format(text, score)));
+            reply_bulks_add(&w->bulks, slice_from(text, format_double_shortest(text, score)));
     }
     w->cost += work_cost(member.len);
     if (w->cost < MEMBER_WRITER_PACE_COST)

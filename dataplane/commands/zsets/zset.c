@@ -3,7 +3,6 @@
 #include "zset.h"
 #include <math.h>
 #include <stdlib.h>
-#include "compat.h"
 #include "double_shortest.h"
 #include "families.h"
 #include "propagate.h"
@@ -154,8 +153,8 @@ void zset_add_pairs(struct call *c, const struct zset_pairs *pairs)
         return;
     if (a.object) {
         members_add(c, a.object, pairs, &out);
-        bool converted = pairs->count > c->worker->config->zset_max_listpack_entries &&
-                         compat(COMPAT_ENCODING_BY_ARGUMENTS) && zset_convert(a.object);
+        bool converted =
+            pairs->count > c->worker->config->zset_max_listpack_entries && zset_convert(a.object);
         if (converted || out.last == ZSET_NO_MEMORY) /* a failed addition may have split a node */
             aggregate_converted(c, &a);
         if (!aggregate_close_event(c, &a, out.added + out.updated > 0, NOTIFY_ZSET,
@@ -335,7 +334,7 @@ static void scan_shortest(void *arg, const struct dict_item *item)
 static uint64_t zset_scan_step(const void *object, uint64_t cursor,
                                void (*each)(void *arg, const struct dict_item *item), void *arg)
 {
-    if (compat(COMPAT_SHORTEST_DOUBLES) && zset_encoding(object) == ENC_LISTPACK)
+    if (zset_encoding(object) == ENC_LISTPACK)
         return zset_scan(object, cursor, scan_shortest, &(struct scan_target){each, arg});
     return zset_scan(object, cursor, each, arg);
 }

@@ -1,6 +1,5 @@
 #include "kept_replies.h"
 #include <stdlib.h>
-#include "compat.h"
 #include "exec_worker.h"
 #include "redirect.h"
 
@@ -15,9 +14,7 @@ struct kept_replies {
     } cluster[CLUSTER_TEXTS];
     struct table_text {
         struct admin_text *text; /* may be NULL */
-        /* From before the text was written. The level is published separately. */
-        uint64_t config_version;
-        bool at_7_4;
+        uint64_t config_version; /* from before the text was written */
     } tables[KEPT_TABLES][2];
 };
 
@@ -111,10 +108,9 @@ static struct admin_text *table_get(struct table_text *t, uint8_t protocol,
                                     void (*write)(struct reply *r))
 {
     uint64_t version = config_get()->version;
-    bool at_7_4 = compat(COMPAT_COMMAND_INFO);
-    if (!t->text || t->config_version != version || t->at_7_4 != at_7_4) {
+    if (!t->text || t->config_version != version) {
         admin_text_put(t->text);
-        *t = (struct table_text){table_encode(protocol, write), version, at_7_4};
+        *t = (struct table_text){table_encode(protocol, write), version};
     }
     return t->text;
 }

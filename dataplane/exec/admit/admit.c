@@ -8,7 +8,6 @@
 #include "check.h"
 #include "client_names.h"
 #include "cluster_view.h"
-#include "compat.h"
 #include "eviction_policy.h"
 #include "exec_worker.h"
 #include "gate.h"
@@ -338,8 +337,7 @@ static enum admit_result check_publish(struct call *c)
  * An empty keyspace here uses no memory. */
 static bool is_always_full(const struct call *c)
 {
-    return c->worker->config->maxmemory_bytes == 1 && compat(COMPAT_ALWAYS_FULL) &&
-           ks_deletes_expired(c->ks);
+    return c->worker->config->maxmemory_bytes == 1 && ks_deletes_expired(c->ks);
 }
 
 /* RESTORE-ASKING without a payload stores nothing. MIGRATE needs it to confirm or discard the keys

@@ -1,7 +1,6 @@
 #include "permit.h"
 #include <stdio.h>
 #include <stdlib.h>
-#include "compat.h"
 #include "handler.h"
 #include "hot.h"
 #include "numbers.h"
@@ -311,7 +310,7 @@ void permit_user_text(struct slice name, char text[PERMIT_USER_SIZE])
 }
 
 /* Formats the wording of Redis 7.2, which is the same for clients and scripts after the prefix. */
-static const char *unified_text(const char *prefix, enum permit permit, const struct call *c,
+static const char *refusal_text(const char *prefix, enum permit permit, const struct call *c,
                                 char text[PERMIT_TEXT_SIZE])
 {
     char user[PERMIT_USER_SIZE];
@@ -329,34 +328,14 @@ static const char *unified_text(const char *prefix, enum permit permit, const st
 
 const char *permit_script_text(enum permit permit, const struct call *c)
 {
-    static const char *const texts[] = {
-        [PERMIT_NO_COMMAND] =
-            "ERR The user executing the script can't run this command or subcommand",
-        [PERMIT_NO_KEY] = "ERR The user executing the script can't access at least one of the keys "
-                          "mentioned in the command arguments",
-        [PERMIT_NO_CHANNEL] = "ERR The user executing the script can't publish to the channel "
-                              "mentioned in the command",
-    };
     /* A buffer on the caller's stack would add a stack canary to every redis.call(). */
     static thread_local char text[PERMIT_TEXT_SIZE];
-    return compat(COMPAT_ACL_ERRORS) || permit == PERMIT_NO_DATABASE
-               ? unified_text("ERR ACL failure in script:", permit, c, text)
-               : texts[permit];
+    return refusal_text("ERR ACL failure in script:", permit, c, text);
 }
 
 const char *permit_text(enum permit permit, const struct call *c, char text[PERMIT_TEXT_SIZE])
 {
-    const struct command *cmd = c->command;
-    if (compat(COMPAT_ACL_ERRORS) || permit == PERMIT_NO_DATABASE)
-        return unified_text("NOPERM", permit, c, text);
-    if (permit == PERMIT_NO_COMMAND)
-        snprintf(text, PERMIT_TEXT_SIZE,
-                 "NOPERM this user has no permissions to run the '%s' command", cmd->full_name);
-    else
-        snprintf(text, PERMIT_TEXT_SIZE,
-                 "NOPERM this user has no permissions to access one of the %s used as arguments",
-                 permit == PERMIT_NO_KEY ? "keys" : "channels");
-    return text;
+    return refusal_text("NOPERM", permit, c, text);
 }
 
 bool call_may_read_all(const struct call *c)

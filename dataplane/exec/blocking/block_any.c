@@ -1,19 +1,17 @@
 #include "block_any.h"
 #include "blocking.h"
-#include "compat.h"
 
 bool block_find_any(struct call *c, enum obj_type type, struct aggregate *a, bool *wrong)
 {
-    const struct key *only = c->ready && !compat(COMPAT_WOKEN_READS_ALL_KEYS) ? c->ready : NULL;
     *wrong = false;
     for (uint32_t i = 0; i < c->key_count; i++) {
-        const struct key *key = only ? only : &c->keys[i];
+        const struct key *key = &c->keys[i];
         if (c->ready && call_key_is_promised(c, key))
             continue;
         *wrong = !aggregate_find(c, key, type, a);
         call_pace(c, 1);
-        if (*wrong || a->object || only)
-            return !*wrong && a->object;
+        if (*wrong || a->object)
+            return !*wrong;
     }
     return false;
 }

@@ -2,9 +2,8 @@
 #pragma once
 #include "aggregate.h"
 
-/* Finds the first of the call's keys that is there, or, at redis-compatibility 7.0, looks only at
- * the one that has become ready. False: there is none, or (*wrong) one of another type,
- * which was replied. */
+/* Finds the first of the call's keys that exists. Returns false if there is none, or (*wrong) after
+ * an error reply for a key of another type. */
 bool block_find_any(struct call *c, enum obj_type type, struct aggregate *a, bool *wrong);
 /* Waits for one of them, the last thing a handler does; inside EXEC there is none at once. */
 void block_for_any(struct call *c, enum obj_type type, int64_t timeout_ms);

@@ -76,13 +76,14 @@ static bool may_be_simple(const struct command *cmd)
            !cmd->subcommands && !cmd->any_key && !cmd->other_database && !cmd->flags_now;
 }
 
-/* Some commands without CMD_ONE_KEY are flagged as fast, but change the client's state, visit
- * subscribers or reach other databases. */
+/* Some commands without CMD_ONE_KEY are flagged as fast, but change the client's state, block,
+ * visit subscribers or reach other databases. */
 static bool is_short(const struct command *cmd)
 {
     if (cmd->flags & CMD_ONE_KEY)
         return cmd->flags & (CMD_FAST | CMD_LOCK_SELF);
-    return (cmd->flags & (CMD_FAST | CMD_NOSCRIPT | CMD_PUBSUB | CMD_LOCK_ALL)) == CMD_FAST;
+    const uint32_t not_short = CMD_NOSCRIPT | CMD_BLOCKING | CMD_PUBSUB | CMD_LOCK_ALL;
+    return (cmd->flags & (CMD_FAST | not_short)) == CMD_FAST;
 }
 
 static uint8_t traits_of(const struct command *cmd)

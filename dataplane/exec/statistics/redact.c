@@ -1,6 +1,5 @@
 #include "redact.h"
 #include <string.h>
-#include "compat.h"
 #include "config.h"
 
 static void redact(struct slice room[REDACT_ARGS_MAX], uint32_t index)
@@ -49,9 +48,8 @@ static void redact_config(const struct slice *argv, uint32_t argc, struct slice 
 static bool names_users(const struct command *cmd)
 {
     const char *name = cmd->full_name;
-    return strcmp(name, "acl|setuser") == 0 ||
-           (compat(COMPAT_ACL_REDACT) &&
-            (strcmp(name, "acl|getuser") == 0 || strcmp(name, "acl|deluser") == 0));
+    return strcmp(name, "acl|setuser") == 0 || strcmp(name, "acl|getuser") == 0 ||
+           strcmp(name, "acl|deluser") == 0;
 }
 
 const struct slice *redact_secrets(const struct command *cmd, const struct slice *argv,

@@ -3,7 +3,6 @@
 #include "check.h"
 #include "client_names.h"
 #include "client_stats.h"
-#include "compat.h"
 #include "fanout.h"
 #include "held_replies.h"
 #include "hot.h"
@@ -135,8 +134,6 @@ static char *put_addresses(char *at, const struct stream *stream)
     return at + strlen(at);
 }
 
-/* Some client libraries reject a line with a field that they do not know. So at level 7.0 watch is
- * shown only if it is not 0. */
 static char *put_state(char *at, const struct session *s)
 {
     uint64_t now_us = s->worker->now_us;
@@ -153,9 +150,7 @@ static char *put_state(char *at, const struct session *s)
     else
         at = stpcpy(at, " multi=-1");
     uint32_t watched = s->transaction ? s->transaction->watched_table.count : 0;
-    if (watched > 0 || compat(COMPAT_ZERO_FIELDS))
-        at = put_number(at, " watch=", watched);
-    return at;
+    return put_number(at, " watch=", watched);
 }
 
 static char *put_buffers(char *at, const struct session *s)

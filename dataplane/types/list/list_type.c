@@ -1,6 +1,5 @@
 /* The operations of lists (object_type.h). An item is a node. */
 #include "command_sink.h"
-#include "compat.h"
 #include "digest_sink.h"
 #include "list.h"
 #include "object_defrag.h"
@@ -10,7 +9,7 @@ OBJECT_ADAPTERS(list, OBJ_LIST)
 
 static const char *encoding_name(enum obj_encoding encoding)
 {
-    return encoding == ENC_LISTPACK && compat(COMPAT_LISTPACK_NAME) ? "listpack" : "quicklist";
+    return encoding == ENC_LISTPACK ? "listpack" : "quicklist";
 }
 
 static bool block(const void *object, struct embedding *value)

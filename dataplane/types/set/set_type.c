@@ -1,6 +1,5 @@
 /* The operations of sets (object_type.h). */
 #include "command_sink.h"
-#include "compat.h"
 #include "digest_sink.h"
 #include "intset.h"
 #include "rdb_loader.h"
@@ -11,7 +10,7 @@ static const char *encoding_name(enum obj_encoding encoding)
 {
     if (encoding == ENC_INTSET)
         return "intset";
-    return encoding == ENC_LISTPACK && compat(COMPAT_LISTPACK_NAME) ? "listpack" : "hashtable";
+    return encoding == ENC_LISTPACK ? "listpack" : "hashtable";
 }
 
 static bool next(struct object_iter *it, struct frozen_item *item)
