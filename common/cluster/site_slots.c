@@ -271,7 +271,6 @@ static void records_print(struct site_slot *all, bool are_moves, struct text *to
 void site_slots_save(struct site_slots *t, struct text *to)
 {
     pthread_mutex_lock(&t->lock);
-    /* Version 0.5 keeps only a slot's last record, which must be its position. */
     records_print(slots_of(t), true, to);
     records_print(slots_of(t), false, to);
     pthread_mutex_unlock(&t->lock);

@@ -32,7 +32,6 @@ struct feed_job {
     uint64_t unproved[SLOTS / 64];
     char save_name[SITE_FILE_SIZE];
     _Atomic(bool) save_refused; /* the feed ends instead */
-    bool version_1;             /* the source lacks version 2 of feed_wire.h */
     /* The history that has been checked. The feed ends if the source has another one by now. */
     char replid[REPL_ID_SIZE + 1];
     /* NULL for a slotwire source. Otherwise it runs on the lcore and returns a stream that speaks

@@ -10,9 +10,11 @@
 
 /* ---- text ---- */
 
-static const char *const kind_names[BREAK_KINDS] = {"rename", "failover", "aof",    "snapshot",
-                                                    "empty",  "followed", "abort",  "relayed",
-                                                    "import", "adoption", "unknown"};
+/* An import has two names. Every release that knows "relayed" takes it for an unproved move. */
+#define IMPORT_OTHER_NAME "import"
+static const char *const kind_names[BREAK_KINDS] = {"rename",   "failover", "aof",   "snapshot",
+                                                    "empty",    "followed", "abort", "relayed",
+                                                    "adoption", "unknown"};
 
 void site_break_print(struct text *out, const struct site_break *b)
 {
@@ -38,6 +40,8 @@ bool site_break_take(struct slice *breaks, struct site_break *b)
         return false;
     struct slice rest = handover_field_take(breaks, ';'), name = handover_field_take(&rest, '/');
     *b = (struct site_break){0};
+    if (slice_equal_word(name, IMPORT_OTHER_NAME))
+        name = slice_str(kind_names[BREAK_IMPORT]);
     while (b->kind < BREAK_UNKNOWN && !slice_equal_word(name, kind_names[b->kind]))
         b->kind++;
     return rest.data && parse_i64(handover_field_take(&rest, '/'), &b->time_ms) && rest.data &&
@@ -169,7 +173,6 @@ static enum site_verdict break_judge(const struct site_evidence *e, const struct
     switch (b->kind) {
     case BREAK_ABORT:
     case BREAK_IMPORT:
-    case BREAK_RELAYED:
         return SITE_MOVED;
     case BREAK_EMPTY:
     case BREAK_ADOPTION:

@@ -17,7 +17,6 @@ enum site_break_kind {
     BREAK_FOLLOWED, /* a fork of unknown cause, as a replica or a reply to INFO shows it */
     BREAK_ABORT,    /* neither: a key-by-key migration has ended, and the slots have stayed */
     /* Arrivals. */
-    BREAK_RELAYED,  /* an import before the removal of a node; for standbys of version 0.5 */
     BREAK_IMPORT,   /* by a migration */
     BREAK_ADOPTION, /* from no owner or a failing one, without their data */
     BREAK_UNKNOWN,  /* by other means; also stands for breaks that have been forgotten */
@@ -33,7 +32,7 @@ struct site_break {
     uint64_t offset;                                     /* the data has the parent up to here */
     /* A position after this time has more than the fork may lose. 0: unknown. */
     int64_t limit_ms;
-    uint64_t keys; /* only for standbys up to version 0.4 */
+    uint64_t keys; /* in the shard's slots */
 };
 
 static inline bool site_break_is_arrival(const struct site_break *b)

@@ -3,6 +3,7 @@
 #include "bus_codec.h"
 #include "handover_record.h"
 #include "numbers.h"
+#include "release.h"
 #include "resp_read.h"
 
 #define PEERS_PER_SITE 6
@@ -53,8 +54,6 @@ static bool field_take(struct site_remote *r, struct slice name, struct slice va
         printable_append(r->obstacle, "TRYAGAIN The standby cannot take over: ", value);
     else if (slice_equal_word(name, "inherited"))
         r->inherited = number;
-    else if (slice_equal_word(name, "feed"))
-        r->feed_version = number;
     else if (slice_equal_word(name, "loading"))
         r->loading |= number != 0;
     else if (slice_equal_word(name, "master_link_status"))
@@ -115,6 +114,8 @@ enum site_parsed site_remote_parse(struct site_remote *r, struct slice replies, 
         requests & SITE_WITH_WATCH ? reply_take(&replies, &watch) : SITE_PARSED;
     if (watched != SITE_PARSED)
         return watched == SITE_REFUSED ? refuse(invalid, error) : watched;
+    if (release_is_too_old(got[INFO].text))
+        return refuse(slice_str("it " RELEASE_TOO_OLD), error);
     node_list_free(&r->list);
     *r = (struct site_remote){.address = r->address};
     r->kind = got[NODES].type == '-'  ? SITE_REDIS

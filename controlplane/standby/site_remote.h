@@ -15,13 +15,12 @@ struct site_remote {
     /* Only for SITE_SLOTWIRE; as in struct site_summary. */
     struct site_record record;
     bool stored, settled;
-    bool current;          /* a switchover to it can start */
-    uint64_t inherited;    /* its data descends from the final marks of this generation; 0: none */
-    uint64_t feed_version; /* the highest of feed_wire.h; 0 stands for 1 */
+    bool current;       /* a switchover to it can start */
+    uint64_t inherited; /* its data descends from the final marks of this generation; 0: none */
     /* An error reply: why its site cannot take over. May be empty. */
     char obstacle[SITE_ERROR_SIZE];
     /* With SITE_WITH_HISTORY (standby_history.h). */
-    struct slice breaks; /* points into the replies; data is NULL for Redis and up to 0.4 */
+    struct slice breaks; /* points into the replies; data is NULL for Redis and Valkey */
     struct slice moves;  /* the same; one further break, or empty */
     char breaks_replid[NODE_ID_SIZE]; /* the history that they lead to; empty: it has no data yet */
     /* From INFO. */

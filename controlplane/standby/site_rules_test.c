@@ -3,7 +3,9 @@
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <stdio.h>
 #include <cmocka.h>
+#include "check.h"
 #include "site_rules.h"
 
 static struct site_record record_of(enum site_role role, const char *id, const char *other)
@@ -85,6 +87,28 @@ static void replies_may_arrive_in_pieces(void **state)
     assert_int_equal(remote.keys, 7);
 }
 
+static void releases_before_0_6_0_are_refused(void **state)
+{
+    static const struct {
+        const char *version;
+        bool is_refused;
+    } cases[] = {{"0.1.0", true},      {"0.5.0", true},   {"0.6.0-dev", true}, {"0.6.0", false},
+                 {"0.7.0-dev", false}, {"0.10.0", false}, {"1.0.0", false}};
+    for (size_t i = 0; i < count_of(cases); i++) {
+        char info[64], replies[256], error[SITE_ERROR_SIZE] = "";
+        struct site_remote remote = {0};
+        int len = sprintf(info, "# Server\r\nslotwire_version:%s\r\n", cases[i].version);
+        sprintf(replies,
+                "-ERR cluster support disabled\r\n-ERR cluster support disabled\r\n"
+                "$%d\r\n%s\r\n",
+                len, info);
+        assert_int_equal(site_remote_parse(&remote, slice_str(replies), SITE_WITH_INFO, error),
+                         cases[i].is_refused ? SITE_REFUSED : SITE_PARSED);
+        assert_int_equal(strstr(error, "Upgrade it to 0.6.0 first") != nullptr,
+                         cases[i].is_refused);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -92,6 +116,7 @@ int main(void)
         cmocka_unit_test(a_demotion_ends_only_by_a_settled_decision),
         cmocka_unit_test(a_promotion_waits_for_the_replicas),
         cmocka_unit_test(replies_may_arrive_in_pieces),
+        cmocka_unit_test(releases_before_0_6_0_are_refused),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -117,7 +117,7 @@ static bool probe_answered(struct standby *s, struct standby_command *c)
     if (s->now_us < c->until_us)
         return false;
     reply(c->request, "-TRYAGAIN A node of the other cluster is unreachable, or is Redis, Valkey "
-                      "or an earlier slotwire");
+                      "or a slotwire older than 0.6.0");
     return true;
 }
 

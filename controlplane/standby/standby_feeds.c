@@ -146,7 +146,6 @@ static void job_start(struct standby_feed *f)
 {
     struct standby *s = f->owner;
     f->job = (struct feed_job){.port = (uint16_t)f->to.port,
-                               .version_1 = f->probe.remote.feed_version < 2,
                                .save_refused = f->guard.save_refused,
                                .awaits_recheck = f->probe.remote.breaks.data != NULL,
                                .control = s->cluster.control,

@@ -12,7 +12,7 @@ uint64_t standby_guard_grace_us(void)
 
 /* ---- evidence ---- */
 
-/* Redis and versions up to 0.4 show only their last fork. */
+/* Redis and Valkey show only their last fork. */
 static void info_collect(struct standby_guard *g, const struct site_remote *node)
 {
     struct site_break fork = {.kind = BREAK_FOLLOWED};

@@ -1,5 +1,4 @@
 /* Records the breaks in the history of this shard's slots, for the standbys of this site. */
-#include <inttypes.h>
 #include <stdlib.h>
 #include "check.h"
 #include "clock.h"
@@ -101,18 +100,6 @@ static enum site_break_kind arrival_kind(uint8_t before, uint8_t now, bool leads
     return imported ? BREAK_IMPORT : BREAK_UNKNOWN;
 }
 
-/* A standby of version 0.5 trusts an import, unless a node that may have relayed it is gone. */
-static void members_follow(struct standby_history *h, const struct cluster_view *view)
-{
-    for (unsigned i = 0; view->node_count < h->node_count && i < h->count; i++) {
-        if (h->kept[i].what.kind == BREAK_IMPORT) {
-            h->kept[i].what.kind = BREAK_RELAYED;
-            h->unsaved = true;
-        }
-    }
-    h->node_count = view->node_count;
-}
-
 static void view_follow(struct standby *s, const struct cluster_view *view)
 {
     struct standby_history *h = &s->history;
@@ -142,7 +129,6 @@ static void view_follow(struct standby *s, const struct cluster_view *view)
     }
     if (standby_slots_first(aborted.slots) < SLOTS)
         break_keep(s, &aborted);
-    members_follow(h, view);
     memcpy(h->primary_id, primary_id, sizeof(h->primary_id));
     h->primary = view->primary;
     h->view_version = view->version;
@@ -294,25 +280,6 @@ static void moves_print(const struct standby *s, struct text *out)
         site_break_print(out, &moved);
 }
 
-/* A standby up to version 0.4 knows restarts and adoptions, and waits until there is a load. */
-static void earlier_format_print(const struct standby_history *h, bool ready, struct text *out)
-{
-    text_printf(out, "history:%" PRId64 ";%s", clock_wall_ms(), ready ? "load/0/0/0/0/-;" : "");
-    for (unsigned i = 0; i < h->count; i++) {
-        struct site_break b = break_date(&h->kept[i], wall_ms_at(h->started_us));
-        bool restart = b.kind == BREAK_AOF || b.kind == BREAK_SNAPSHOT || b.kind == BREAK_EMPTY;
-        bool dated = b.kind == BREAK_SNAPSHOT && b.limit_ms != 0;
-        if (!restart && b.kind != BREAK_ADOPTION)
-            continue;
-        text_printf(out, "%s/%" PRId64 "/%" PRIu64 "/%" PRId64 "/%" PRIu64 "/",
-                    restart ? "restart" : "adoption", b.time_ms, b.keys,
-                    dated ? b.limit_ms - SNAPSHOT_TIME_STEP_MS : 0,
-                    b.parent[0] ? b.offset : UINT64_MAX);
-        site_ranges_print(out, b.slots);
-        text_printf(out, ";");
-    }
-}
-
 void standby_history_print(const struct standby *s, struct text *out)
 {
     const struct standby_history *h = &s->history;
@@ -323,7 +290,6 @@ void standby_history_print(const struct standby *s, struct text *out)
     breaks_print(h, wall_ms_at(h->started_us), out);
     text_printf(out, "\r\nmoves:");
     moves_print(s, out);
-    text_printf(out, "\r\n");
-    earlier_format_print(h, ready, out);
-    text_printf(out, "\r\n");
+    /* The invalid field makes a standby of 0.4 refuse this node, whose losses it cannot read. */
+    text_printf(out, "\r\nhistory:upgrade the standby to 0.6.0 first\r\n");
 }

@@ -3,9 +3,7 @@
  *
  * The field `breaks` of CLUSTER SITEINFO HISTORY has the node's replication ID, ";", and each break
  * as site_break_print() writes it. The ID is empty until the node serves its data. The field
- * `moves` has the dataset's moves (site_slots.h) as one abort. Version 0.5 ignores it, and would
- * otherwise save a snapshot for each one. The field `history` repeats the losses for standbys up to
- * version 0.4.
+ * `moves` has the dataset's moves (site_slots.h) as one abort.
  *
  * Owner: the control thread. Bound: HISTORY_BREAKS_MAX, beyond which the oldest are forgotten. */
 #pragma once
@@ -35,7 +33,6 @@ struct standby_history {
     bool led;                      /* it was a primary then */
 
     uint64_t view_version;
-    uint32_t node_count;
     bool primary;
     char primary_id[BUS_NAME_SIZE + 1]; /* of its shard */
     uint8_t states[SLOTS];              /* in that view */

@@ -93,10 +93,7 @@ static bool addresses_follow(struct standby *s, const struct site_remote *remote
     } else if (next.role == SITE_STANDBY && !site_source_obstacle(&next, remote)) {
         if (next.kind == SITE_SLOTWIRE)
             source_peers_take(s, its->peers);
-        /* A demoted site of version 0.3 lists only its successor. */
-        if (its->role == SITE_DEMOTED) {
-            site_addresses_append(next.peers, s->third_peers);
-        } else if (!site_addresses_renew(&s->addresses, remote, s->third_peers, next.peers)) {
+        if (!site_addresses_renew(&s->addresses, remote, s->third_peers, next.peers)) {
             next.peers[0] = '\0';
             site_remote_peers(remote, next.peers);
         }

@@ -189,6 +189,7 @@ void standby_siteinfo_print(const struct standby *s, struct text *out)
     unsigned slot = standby_slots_first(s->slots);
     if (slot < SLOTS)
         (void)site_slots_get(s->host.positions(s->host.arg), slot, &at);
+    /* Without `feed`, a standby of 0.6.0 would ask for version 1 of feed_wire.h. */
     text_printf(out, "feed:2\r\ninherited:%" PRIu64 "\r\nrecord:", at.final_generation);
     site_record_encode(out, &s->site->record);
     text_printf(out, "\r\nstored:%d\r\nsettled:%d\r\ncurrent:%d\r\n", s->site->stored,

@@ -18,8 +18,7 @@ struct digest_sink {
     const struct pace *pace; /* for work that passes nothing to the sink */
     bool stopped;            /* the result is no longer needed */
     bool with_state;         /* also wants what DEBUG DIGEST ignores, such as consumer groups */
-    bool extended;           /* these two are as in struct scrub_hasher */
-    int64_t horizon_ms;
+    int64_t horizon_ms;      /* with_state: as in struct scrub_hasher */
 };
 
 /* Calls add, which is one of the sink's functions, for each item of the object. */

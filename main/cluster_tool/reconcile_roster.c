@@ -7,7 +7,6 @@
 #include "ip_addr.h"
 #include "name_lookup.h"
 
-#define REPLICATE_OPTIONS_SINCE "0.5"
 #define QUERIES_MAX 128 /* threads, and so connections, at a time */
 #define LOOKUP_POLL_MS 5
 #define COMMAND_SIZE ((DOMAIN_WITNESSES_MAX + 1) * NODE_ID_SIZE) /* for CLUSTER VOTERS SET */
@@ -318,7 +317,7 @@ void roster_work_reset(struct roster *r)
         memset(e->furthest, 0, sizeof(e->furthest));
 }
 
-/* Valkey and earlier builds report no internal addresses, so only a probe shows that theirs is for
+/* Valkey reports no internal addresses, so only a probe shows that its address is for
  * clients. It may have to time out, so one failure counts for the whole roster. */
 static bool may_be_behind_nat(struct roster *r, const struct roster_entry *e)
 {
@@ -392,7 +391,7 @@ bool roster_needs_creation(const struct roster *r)
 
 bool member_has_replicate_options(const struct member *m)
 {
-    return strverscmp(member_field(m, "slotwire_version"), REPLICATE_OPTIONS_SINCE) >= 0;
+    return member_has(m, "slotwire_version");
 }
 
 bool member_order(struct member *m, const char *format, ...)

@@ -152,8 +152,8 @@ static bool replica_move(struct member *m, const char *primary_id)
     return member_order(m, "CLUSTER REPLICATE %s%s", primary_id, guard) || failure(m);
 }
 
-/* A forgotten replica would still count for WAIT, but could not be elected. Older versions cannot
- * stop replicating. */
+/* A forgotten replica would still count for WAIT, but could not be elected. Redis cannot stop
+ * replicating. */
 static bool replication_stop(struct member *m)
 {
     return member_order(m, "CLUSTER REPLICATE NO ONE") ||

@@ -139,16 +139,11 @@ const redisReply *site_order(struct site *s, int type, const char *words)
     return repeat(s, type, "CLUSTER SITE", words);
 }
 
-enum site_checked site_check(struct site *s, const char *words)
+bool site_check(struct site *s, const char *words)
 {
     bool passed = repeat(s, REDIS_REPLY_STATUS, "CLUSTER SITE CHECK", words) != NULL;
-    const struct tool_client *c = &contact(s)->client;
     s->doubt[0] = '\0';
-    if (passed || !c->refused || !strstr(c->error, "syntax error"))
-        return passed ? CHECK_PASSED : CHECK_FAILED;
-    tool_print("Warning: %s runs an earlier version, which cannot test a command in advance.",
-               c->name);
-    return CHECK_UNKNOWN;
+    return passed;
 }
 
 enum tool_outcome site_order_failed(const struct site *s)

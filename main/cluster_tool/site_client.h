@@ -22,9 +22,6 @@ struct source {
     char names[PEERS_MAX][CLIENT_NAME_SIZE], *addresses[PEERS_MAX];
 };
 
-/* Nodes of version 0.3 have no CLUSTER SITE CHECK. */
-enum site_checked { CHECK_PASSED, CHECK_FAILED, CHECK_UNKNOWN };
-
 static inline struct member *contact(const struct site *s)
 {
     return &s->survey->members[s->at];
@@ -55,7 +52,7 @@ void site_addresses_print(struct text *command, struct site about, unsigned coun
  * contact's error set. */
 const redisReply *site_order(struct site *s, int type, const char *words);
 /* The same as a dry run. Without words, it asks whether the site could take over. */
-enum site_checked site_check(struct site *s, const char *words);
+bool site_check(struct site *s, const char *words);
 /* Prints the error of the last order, and whether that may still take effect. */
 enum tool_outcome site_order_failed(const struct site *s);
 

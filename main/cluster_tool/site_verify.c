@@ -91,23 +91,6 @@ bool site_verify_role(struct site *s, const char *role, uint64_t until_ms)
     return holds && unclaimed == 0;
 }
 
-/* A node of version 0.3 does not report its obstacles. The user may lack these commands. */
-static bool earlier_version_is_fit(struct member *m)
-{
-    struct tool_client *c = &m->client;
-    if (!client_call(c, REDIS_REPLY_STATUS, "CLUSTER SAVECONFIG") && !strstr(c->error, "NOPERM"))
-        return TOOL_FAIL("%s", c->error);
-    if (member_shows(m, "aof_last_write_status", "err"))
-        return TOOL_FAIL("%s cannot write its AOF", c->name);
-    if (!member_shows(m, "role", "master") || !member_shows(m, "rdb_last_bgsave_status", "err"))
-        return true;
-    const redisReply *set =
-        client_call(c, REDIS_REPLY_ARRAY, "CONFIG GET save stop-writes-on-bgsave-error");
-    return (set && (!reply_text(set, "save")[0] ||
-                    !strcmp(reply_text(set, "stop-writes-on-bgsave-error"), "no"))) ||
-           TOOL_FAIL("%s cannot accept writes, because its last snapshot has failed", c->name);
-}
-
 /* The shards of two sites need not correspond, so any primary of the source may excuse the node. */
 static bool has_overflowed(const struct node_profile *p, struct survey *source)
 {
@@ -148,16 +131,14 @@ bool site_verify_memory(struct survey *s, struct survey *source)
 
 bool site_verify_takeover(struct site *s, struct survey *source)
 {
-    bool fit = site_check(s, "") != CHECK_FAILED || TOOL_FAIL("%s", contact(s)->client.error);
+    bool fit = site_check(s, "") || TOOL_FAIL("%s", contact(s)->client.error);
     for (unsigned i = 0; i < s->survey->list.count; i++) {
         struct member *m = &s->survey->members[i];
         if (s->survey->list.nodes[i].failing) {
             tool_print("Warning: %s is failing, so this site has less redundancy.", m->client.name);
-        } else if (is_asked(&s->survey->list.nodes[i]) && refresh_briefly(m)) {
-            if (member_has(m, "site_node_error"))
-                tool_print("%s reports: %s.", m->client.name, member_field(m, "site_node_error"));
-            if (member_has(m, "site_role") && !member_has(m, "site_writable"))
-                fit &= earlier_version_is_fit(m);
+        } else if (is_asked(&s->survey->list.nodes[i]) && refresh_briefly(m) &&
+                   member_has(m, "site_node_error")) {
+            tool_print("%s reports: %s.", m->client.name, member_field(m, "site_node_error"));
         }
         client_close(&m->client);
     }

@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
+#include "release.h"
 #include "request.h"
 #include "tool_terminal.h"
 
@@ -349,6 +350,16 @@ const redisReply *client_call(struct tool_client *c, int type, const char *comma
              c->name, cause,
              strncmp(cause, "NOAUTH", 6) == 0 ? " Use --askpass or --pass-file." : "");
     return NULL;
+}
+
+const redisReply *client_info(struct tool_client *c)
+{
+    const redisReply *info = client_call(c, REDIS_REPLY_STRING, "INFO");
+    if (!info || !release_is_too_old(slice_from(info->str, info->len)))
+        return info;
+    snprintf(c->error, sizeof(c->error), "%s " RELEASE_TOO_OLD, c->name);
+    c->refused = true;
+    return nullptr;
 }
 
 bool client_rehearsal_begin(struct tool_client *c)

@@ -37,6 +37,8 @@ void client_connect_start(struct tool_client *c);
 /* Sends a command, whose words are separated by single spaces. Returns the reply, which is valid
  * until the next call, or NULL unless it has the given REDIS_REPLY_ type. */
 const redisReply *client_call(struct tool_client *c, int type, const char *command);
+/* Calls INFO in that way. A node of a release that the tool does not support counts as refusing. */
+const redisReply *client_info(struct tool_client *c);
 /* For pipelines: send encoded commands, and receive one reply, which must not be an error. After a
  * failure other than an error reply, which is in c->reply, only client_close() may follow. */
 bool client_send(struct tool_client *c, struct slice bytes);

@@ -44,7 +44,7 @@ static bool abilities_read(struct creation *c, uint32_t index)
 {
     struct member *m = &c->survey->members[index];
     struct tool_client *client = &m->client;
-    const redisReply *reply = client_call(client, REDIS_REPLY_STRING, "INFO");
+    const redisReply *reply = client_info(client);
     if (!reply)
         return TOOL_FAIL("%s", client->error);
     zone_from_info(m, reply->str);

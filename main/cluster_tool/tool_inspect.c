@@ -28,7 +28,7 @@ static void report_add(struct member *m, const redisReply *info)
 bool member_refresh(struct member *m)
 {
     m->report.len = 0;
-    if (!client_call(&m->client, REDIS_REPLY_STRING, "INFO"))
+    if (!client_info(&m->client))
         return false;
     report_add(m, m->client.reply);
     if (!member_shows(m, "cluster_enabled", "1"))
@@ -260,7 +260,7 @@ static bool member_read(struct survey *s, struct domain_map *map, uint32_t index
     struct member *m = &s->members[index];
     struct domain_node *n = &map->nodes[index];
     struct domain_node *head = n->primary == DOMAIN_NONE ? n : &map->nodes[n->primary];
-    const redisReply *info = client_call(&m->client, REDIS_REPLY_STRING, "INFO");
+    const redisReply *info = client_info(&m->client);
     if (!info && s->list.nodes[index].failing) {
         n->works = false;
         return true;

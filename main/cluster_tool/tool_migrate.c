@@ -111,8 +111,7 @@ static bool refusal_is_transient(const struct tool_client *c)
 static bool forbids_eviction(const struct batch *b)
 {
     const struct member *source = &b->survey->members[b->from];
-    return !b->survey->options->allow_eviction && member_has(source, "slotwire_version") &&
-           !source->lacks_noevict;
+    return !b->survey->options->allow_eviction && member_has(source, "slotwire_version");
 }
 
 /* Returns false with the source's error set. */
@@ -130,11 +129,7 @@ static bool job_request(struct batch *b)
     text_printf(&command, " NODE %s%s", target_id(b), forbids_eviction(b) ? " NOEVICT" : "");
     bool started = client_call(source, REDIS_REPLY_STATUS, command.data) != NULL;
     free(command.data);
-    if (started || !forbids_eviction(b) || !source->refused ||
-        !strstr(source->error, "syntax error"))
-        return started;
-    b->survey->members[b->from].lacks_noevict = true;
-    return job_request(b);
+    return started;
 }
 
 static bool batch_start(struct batch *b)

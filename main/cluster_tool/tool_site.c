@@ -139,7 +139,7 @@ static bool watch(struct site *source, const struct site *standby)
     text_printf(&words, "WATCH");
     site_addresses_print(&words, *standby, 1);
     bool ok = source && (standby->survey->options->dry_run
-                             ? site_check(source, words.data) != CHECK_FAILED
+                             ? site_check(source, words.data)
                              : site_order(source, REDIS_REPLY_STATUS, words.data) != NULL);
     free(words.data);
     if (!ok)
@@ -154,9 +154,8 @@ static bool watch(struct site *source, const struct site *standby)
 static enum tool_outcome follow_check(struct site *standby, struct source *source,
                                       const char *words)
 {
-    enum site_checked checked = site_check(standby, words);
-    if (checked != CHECK_PASSED)
-        return checked == CHECK_FAILED ? site_order_failed(standby) : TOOL_AT_RISK;
+    if (!site_check(standby, words))
+        return site_order_failed(standby);
     if (strcmp(contact(standby)->client.reply->str, "slotwire") != 0)
         return TOOL_DONE;
     bool reached = source_open_at(source, standby->survey, standby->survey->options->source);
@@ -252,10 +251,9 @@ static enum tool_outcome promote(struct site *s)
     snprintf(words, sizeof(words), "%s%s", o->detach ? "DETACH" : "PROMOTE FORCE",
              o->accept_loss ? " ACCEPT-LOSS" : "");
     if (o->dry_run) {
-        enum site_checked checked = site_check(s, words);
-        if (checked == CHECK_FAILED)
+        if (!site_check(s, words))
             return site_order_failed(s);
-        return checked == CHECK_PASSED && site_verify_takeover(s, NULL) ? TOOL_DONE : TOOL_AT_RISK;
+        return site_verify_takeover(s, NULL) ? TOOL_DONE : TOOL_AT_RISK;
     }
     (void)site_verify_memory(s->survey, NULL); /* a partial copy may be better than no service */
     if (!site_may_proceed(s, "Make this site writable with that data?", &outcome))
@@ -275,15 +273,11 @@ static enum tool_outcome promote(struct site *s)
  * NULL. */
 static const char *repetition_obstacle(const struct member *m, bool detaches)
 {
-    /* Version 0.3 does not record a detachment. */
-    bool detached = member_has(m, "site_detached") ? member_shows(m, "site_detached", "1")
-                                                   : !member_has(m, "site_peers");
+    bool detached = member_shows(m, "site_detached", "1");
     if (member_number(m, "site_generation") == 1)
         return "This cluster has never been a standby. Name a node of the standby";
     if (detaches && (!detached || member_number(m, "site_outgoing_feeds") > 0))
         return "This is the active site, not a copy. Name a node of the standby";
-    if (!detaches && detached && !member_has(m, "site_detached"))
-        return "This site is already active, but polls no other site. It may be a detached copy";
     if (!detaches && detached)
         return "This site is a detached copy, and its former source may be active too. Make it a "
                "standby again with 'follow --replace'";

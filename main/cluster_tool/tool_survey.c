@@ -201,7 +201,7 @@ static bool seed_has_own_address(const struct survey *s, const struct tool_clien
     return !s->contacts && !is_at(seed, own.host, own.port) && survey_probe(&own, node->id);
 }
 
-/* Valkey and earlier versions report no internal addresses, so a known one is better. A node that
+/* Valkey reports no internal addresses, so a known one is better. A node that
  * the cluster has lost keeps its listed address, and does not pass for a working member. */
 static void member_aim(struct survey *s, unsigned index)
 {
@@ -347,7 +347,7 @@ static enum health member_check(struct survey *s, unsigned index, char *reason)
         return VERDICT(BROKEN, reason, "%s", c->error);
     if (!strstr(info->str, "cluster_state:ok"))
         return VERDICT(UNSETTLED, reason, "%s reports that the cluster is down", c->name);
-    if (!(info = client_call(c, REDIS_REPLY_STRING, "INFO replication")))
+    if (!(info = client_info(c)))
         return VERDICT(BROKEN, reason, "%s", c->error);
     s->members[index].can_witness = strstr(info->str, "\nsync_replication_enabled:") != NULL;
     s->members[index].synchronous = strstr(info->str, "\nsync_replication_enabled:1") != NULL;

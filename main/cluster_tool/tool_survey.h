@@ -11,7 +11,6 @@ struct member {
     struct tool_client client;
     bool usable;        /* a primary that is neither failing nor an arbiter */
     bool migrates;      /* it has CLUSTER MIGRATESLOTS */
-    bool lacks_noevict; /* it has rejected that option of the command */
     bool can_witness;   /* it supports synchronous replication */
     bool synchronous;   /* its shard has that mode on */
     unsigned replicas;

@@ -35,7 +35,7 @@ static enum tool_outcome switchover_abort(struct site *standby, struct source *s
 
 static enum tool_outcome abort_check(struct site *standby, struct source *source)
 {
-    if (site_check(standby, "ABORT") == CHECK_FAILED)
+    if (!site_check(standby, "ABORT"))
         return site_order_failed(standby);
     return site_refresh(standby) && source_open(source, standby) ? TOOL_DONE : TOOL_FAILED;
 }
@@ -83,46 +83,16 @@ static bool demotion_prepare(struct site *source, struct site *standby, struct t
     char error[CLIENT_ERROR_SIZE];
     text_printf(words, "DEMOTE");
     site_addresses_print(words, *standby, 3);
-    enum site_checked checked = site_check(source, words->data);
+    bool passed = site_check(source, words->data);
     memcpy(error, contact(source)->client.error, sizeof(error));
-    if (checked == CHECK_FAILED)
+    if (!passed)
         return TOOL_FAIL("%s",
                          has_role(source, "demoted") ? "Another switchover is in progress" : error);
-    if (checked == CHECK_UNKNOWN && !site_await_current(standby, site_deadline_ms(standby)))
-        return TOOL_FAIL("The standby is not current");
     if (!site_verify_takeover(standby, source->survey))
         return false;
     /* An abort then also stops a command that still waits in the socket of a stalled node. */
-    if (checked == CHECK_PASSED)
-        text_printf(words, " GENERATION %" PRIu64,
-                    member_number(contact(standby), "site_generation"));
+    text_printf(words, " GENERATION %" PRIu64, member_number(contact(standby), "site_generation"));
     return true;
-}
-
-static bool site_has_node(const struct site *s, const char *host, unsigned port)
-{
-    const struct node_list *list = &s->survey->list;
-    for (unsigned i = 0; i < list->count; i++)
-        if (list->nodes[i].port == port && (strcmp(list->nodes[i].ip, host) == 0 ||
-                                            strcmp(s->survey->members[i].client.host, host) == 0))
-            return true;
-    return false;
-}
-
-/* A site of version 0.3 forgets the third sites in a switchover. */
-static void others_watch(struct site *active, const struct site *successor, char *peers)
-{
-    char host[NODE_HOST_SIZE], command[NODE_HOST_SIZE + 64];
-    unsigned port;
-    for (char *peer; (peer = strsep(&peers, ",")) && node_address_parse(peer, host, &port);) {
-        if (site_has_node(successor, host, port) ||
-            strstr(member_field(contact(active), "site_peers"), peer))
-            continue;
-        snprintf(command, sizeof(command), "CLUSTER SITE WATCH %s %u", host, port);
-        if (!client_call(&contact(active)->client, REDIS_REPLY_STATUS, command))
-            tool_print("Warning: %s. If %s:%u belongs to another standby, repeat 'follow' for it.",
-                       contact(active)->client.error, host, port);
-    }
 }
 
 /* Returns true if the switchover runs or, with source->doubt, may yet start. */
@@ -185,13 +155,11 @@ static enum tool_outcome finish(struct site *active, struct site *old)
 
 static enum tool_outcome between_sites(struct site *standby, struct source *source)
 {
-    char watched[PEERS_SIZE];
     enum tool_outcome outcome;
     struct site *old = &source->site;
     uint64_t generation = member_number(contact(standby), "site_generation");
     tool_print("The cluster of %s will become active, and that of %s its standby.",
                contact(standby)->client.name, contact(old)->client.name);
-    snprintf(watched, sizeof(watched), "%s", member_field(contact(old), "site_peers"));
     if (!start(old, standby, &outcome))
         return outcome;
     if (site_refresh(old) && has_role(old, "demoted"))
@@ -199,8 +167,7 @@ static enum tool_outcome between_sites(struct site *standby, struct source *sour
     if (old->doubt[0] ||
         (!site_await(standby, "active", generation) && !has_role(standby, "active"))) {
         tool_error("The standby has not taken over in time; aborting");
-        if (switchover_abort(standby, source) == TOOL_DONE)
-            others_watch(old, standby, watched);
+        (void)switchover_abort(standby, source);
         if (!has_role(standby, "active"))
             return TOOL_FAILED;
     }
@@ -208,9 +175,7 @@ static enum tool_outcome between_sites(struct site *standby, struct source *sour
         tool_error("The switchover has been aborted");
         return TOOL_FAILED;
     }
-    outcome = finish(standby, old);
-    others_watch(standby, standby, watched);
-    return outcome;
+    return finish(standby, old);
 }
 
 enum tool_outcome tool_switchover(struct site *standby, struct source *source)

@@ -50,7 +50,6 @@ static void set_capability(const struct call *c, struct replica_link *link, stru
     link->by_slot |= slice_equal_word(value, "slotwire-stream");
     link->dual_capable |= slice_equal_word(value, "dual-channel");
     link->json_bloom |= slice_equal_word(value, "json-bloom");
-    link->is_slotwire |= slice_equal_word(value, "field-ttl");
     link->field_ttl |= slice_equal_word(value, "field-ttl") ||      /* ours */
                        slice_equal_word(value, "rdb-channel-repl"); /* Redis 8 */
 }

@@ -183,7 +183,6 @@ static void test_replicas_that_support_module_types(void **state)
     test_node_advance(node, 1000);
     run();
     assert_true(is_admitted("capa rdb-channel-repl"));
-    assert_false(is_admitted("capa field-ttl")); /* an older slotwire */
 }
 
 static void test_replicas_return_when_module_keys_are_gone(void **state)

@@ -164,7 +164,7 @@ static bool gets_unsynced_log(const struct replica_link *link)
 static bool supports_modules(const struct replica_link *link)
 {
     return link->json_bloom || replica_link_is_tool(link) ||
-           (!link->is_slotwire && link->session->worker->config->repl_assume_modules);
+           link->session->worker->config->repl_assume_modules;
 }
 
 /* Disconnects a replica without JSON and Bloom filters if there has been such a key since it asked.
@@ -176,12 +176,9 @@ static bool cut_without_modules(struct replica_link *link)
     struct module_keys keys = ks_module_keys(link->session->worker->ks->shared);
     if (keys.slots == 0 && keys.arrivals == link->module_arrivals)
         return false;
-    if (link->is_slotwire)
-        link_cut(link, "the dataset has JSON documents or Bloom filters, and the replica runs a "
-                       "version of slotwire without them. Upgrade it");
-    else
-        link_cut(link, "the dataset has JSON documents or Bloom filters. If the replica has the "
-                       "modules for them, set repl-assume-modules yes");
+    link_cut(link, "the dataset has JSON documents or Bloom filters. If the replica has the "
+                   "modules for them, set repl-assume-modules yes. If it runs a slotwire older "
+                   "than 0.6.0, upgrade it to 0.6.0 first");
     return true;
 }
 

@@ -52,7 +52,6 @@ struct replica_link {
     uint16_t port;
     bool eof, psync2;  /* capa */
     bool field_ttl;    /* the same: it knows fields of hashes that expire */
-    bool is_slotwire;  /* the same: only slotwire announces field-ttl */
     bool json_bloom;   /* the same: it has the types of module_keys.h */
     bool by_slot;      /* the same: it can take a resync by slot */
     bool capa_singly;  /* psync2 came in a REPLCONF of its own, after eof */

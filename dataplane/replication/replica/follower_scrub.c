@@ -134,10 +134,8 @@ static enum scrub_outcome answer_start(struct worker *w, struct slice bytes,
         .worker = w, .run = answer_run, .is_wanted = answer_is_wanted, .free = answer_free};
     a->token = token_of(w);
     a->view = view;
-    a->report = (struct scrub_report){.extended = mark->extended,
-                                      .sequence = mark->sequence,
-                                      .token = a->token,
-                                      .cursor = mark->cursor};
+    a->report = (struct scrub_report){
+        .sequence = mark->sequence, .token = a->token, .cursor = mark->cursor};
     if (mark->question == SCRUB_ASK_FUNCTIONS)
         (void)scrub_read_scripts(w->node, mark->seed, &a->report);
     memcpy(a->bytes, bytes.data, bytes.len);
@@ -173,12 +171,12 @@ static void mark_accept(struct follower *f, struct slice bytes, const struct scr
     if (w->config->replica_read_only)
         outcome = hello ? SCRUB_ANSWERED : answer_start(w, bytes, mark);
     if (hello || outcome != SCRUB_ANSWERED)
-        report_send(f, &(struct scrub_report){.extended = mark->extended,
+        report_send(f, &(struct scrub_report){.is_version_1 = mark->is_version_1,
                                               .sequence = mark->sequence,
                                               .token = token_of(w),
                                               .outcome = outcome,
                                               .digest = (uint64_t)w->now_ms,
-                                              .keys = SCRUB_VERSION_EXTENDED});
+                                              .keys = SCRUB_VERSION});
 }
 
 enum inspected follower_scrub_inspect(struct follower *f, const struct command_hint *c)

@@ -22,7 +22,7 @@ scrub_fuzz_sources = files('testing/scrub_wire_fuzz.c', 'scrub_round.c', 'scrub_
 scrub_seeds = 'testing/scrub_wire_fuzz_seeds'
 test('scrub/wire_seeds',
   executable('scrub_wire_replay', fuzz_replay, scrub_fuzz_sources, dependencies: [common_dep, test_program]),
-  args: files(scrub_seeds / 'mark_extended', scrub_seeds / 'mark_keys', scrub_seeds / 'mark_slots', scrub_seeds / 'report_digest',
+  args: files(scrub_seeds / 'mark_hello_1', scrub_seeds / 'mark_keys', scrub_seeds / 'mark_slots', scrub_seeds / 'report_digest',
     scrub_seeds / 'report_names', scrub_seeds / 'report_states'), suite: 'unit')
 
 if get_option('fuzz')

@@ -169,7 +169,6 @@ static void add_aggregate(struct chain *c, const struct entry *e)
                                    .field = sink_field,
                                    .pace = &pace,
                                    .with_state = true,
-                                   .extended = c->hasher->extended,
                                    .horizon_ms = c->hasher->horizon_ms};
     object_type(entry_type(e))->digest(entry_object(e), &c->sink);
     c->sink.pace = NULL;

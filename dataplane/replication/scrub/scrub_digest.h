@@ -14,9 +14,8 @@ struct scrub_hasher {
      * its result is meaningless. */
     bool (*pace)(void *arg, uint32_t cost);
     void *arg;
-    /* Adds the delivery times and counts of pending entries, and the state of XADD IDMP. Each node
-     * expires those records by its own clock, so only the ones that outlive horizon_ms count. */
-    bool extended;
+    /* Each node expires the records of XADD IDMP by its own clock, so only the ones that outlive
+     * this time count. */
     int64_t horizon_ms;
 };
 

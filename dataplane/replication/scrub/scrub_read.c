@@ -118,7 +118,7 @@ struct lister {
     const struct scrub_view *view;
     struct scrub_listing *to;
     struct scrub_report *report;
-    size_t name_max, bytes_max;
+    size_t bytes_max;
     size_t bytes;
     uint32_t visits;
 };
@@ -136,8 +136,7 @@ static bool list_add(void *arg, const struct entry *e, uint64_t hash)
     l->visits++;
     if (!view_has(l->view, e))
         return list_has_room(l);
-    if (name.len > l->name_max || l->bytes + name.len > l->bytes_max ||
-        report->name_count == SCRUB_NAMES_MAX) {
+    if (l->bytes + name.len > l->bytes_max || report->name_count == SCRUB_NAMES_MAX) {
         l->to->omitted++;
         return list_has_room(l);
     }
@@ -152,9 +151,7 @@ void scrub_read_list(struct scrub_task *t, const struct scrub_view *v,
                      struct scrub_report *report)
 {
     struct scrub_cursor *cursor = &report->cursor;
-    struct lister l = {v, to, report, SCRUB_NAME_MAX_BYTES, SCRUB_NAMES_MAX_BYTES, 0, 0};
-    if (mark->extended)
-        l.name_max = l.bytes_max = mark->list_bytes_max;
+    struct lister l = {v, to, report, mark->list_bytes_max, 0, 0};
     to->omitted = 0;
     if (cursor->part >= v->parts)
         return;
@@ -191,7 +188,7 @@ void scrub_read_functions(struct scrub_task *t, const struct scrub_mark *mark,
         report->outcome = SCRUB_NO_MEMORY;
         return;
     }
-    report->state_count = mark->extended ? 2 : 1;
+    report->state_count = 2;
     report->states[0] = (struct scrub_key_state){.exists = true, .expiry_ms = EXPIRY_NONE};
     for (uint32_t i = 0; i < used.count; i++) {
         const struct function_library *library = used.libraries[i];

@@ -172,8 +172,8 @@ static void similar_keys_have_different_digests(void **state)
             assert_null(strstr(test_replies(c, NULL), "ERR"));
             ks_lock(ks, key.slot);
             for (unsigned database = 0; database < DATABASES; database++) {
-                const struct scrub_hasher h = {
-                    .seed = scrub_seed_derive(46, database), .pace = never_stop, .extended = true};
+                const struct scrub_hasher h = {.seed = scrub_seed_derive(46, database),
+                                               .pace = never_stop};
                 digests[count++] = scrub_key_digest(&h, ks_find(ks, &key, 0));
             }
             ks_unlock(ks, key.slot);

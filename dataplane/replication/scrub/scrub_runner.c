@@ -34,7 +34,6 @@ struct runner {
     struct scrub_listing listing;
     struct scrub_round round;
     uint8_t *names;         /* the bytes of the last list */
-    bool has_old_replica;   /* which lacks extended messages */
     int64_t hello_ms;       /* our wall clock at the first mark */
     int64_t clock_ahead_ms; /* the most by which a replica's may be ahead */
 };
@@ -142,7 +141,6 @@ static void mark_prepare(struct runner *r)
 {
     const struct worker *w = r->task.worker;
     struct scrub_mark *m = &r->mark;
-    m->extended = r->round.step.kind != SCRUB_STEP_HELLO && !r->has_old_replica;
     if (r->round.step.kind == SCRUB_STEP_HELLO)
         r->hello_ms = w->now_ms;
     /* No replica's clock passes it before its report is due. */
@@ -314,8 +312,6 @@ static void hello_note(struct runner *r, unsigned replica, const struct scrub_re
 {
     int64_t ahead_ms = (int64_t)(report->digest - (uint64_t)r->hello_ms);
     r->links[replica].token = report->token;
-    r->has_old_replica |=
-        report->outcome == SCRUB_ANSWERED && report->keys < SCRUB_VERSION_EXTENDED;
     if (ahead_ms > r->clock_ahead_ms)
         r->clock_ahead_ms = ahead_ms < CLOCK_AHEAD_MAX_MS ? ahead_ms : CLOCK_AHEAD_MAX_MS;
 }
@@ -334,9 +330,7 @@ static void report_deliver(struct runner *r, unsigned replica, const struct scru
     if (report->token != r->links[replica].token)
         return;
     rest_extend(r, report->rest_us);
-    if (report->extended != r->mark.extended)
-        scrub_round_skip(&r->round, replica, SCRUB_SKIP_BAD_REPORT);
-    else if (r->round.step.kind == SCRUB_STEP_LIST_REPLICA && !names_keep(r, report))
+    if (r->round.step.kind == SCRUB_STEP_LIST_REPLICA && !names_keep(r, report))
         fail(r, "out of memory");
     else
         scrub_round_report(&r->round, replica, report);

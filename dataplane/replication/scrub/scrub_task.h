@@ -49,7 +49,7 @@ uint32_t scrub_rest_us(struct scrub_task *t);
 
 static inline struct scrub_hasher scrub_hasher_of(struct scrub_task *t, const struct scrub_mark *m)
 {
-    return (struct scrub_hasher){m->seed, scrub_pace, t, m->extended, m->horizon_ms};
+    return (struct scrub_hasher){m->seed, scrub_pace, t, m->horizon_ms};
 }
 
 /* Returns a claim with room for so many shared parts, or NULL if out of memory. It has one

@@ -20,17 +20,17 @@ static void put_bytes(uint8_t **to, struct slice bytes)
     *to += bytes.len;
 }
 
-static void put_magic(uint8_t **to, const char *magic, bool extended)
+static void put_magic(uint8_t **to, const char *magic, bool is_version_1)
 {
     put_bytes(to, slice_str(magic));
-    put_bytes(to, slice_str(extended ? "2 " : "1 "));
+    put_bytes(to, slice_str(is_version_1 ? "1 " : "2 "));
 }
 
-static void put_names(uint8_t **to, const struct slice *names, uint32_t count, bool extended)
+static void put_names(uint8_t **to, const struct slice *names, uint32_t count)
 {
     put(to, count, 2);
     for (uint32_t i = 0; i < count; i++) {
-        put(to, names[i].len, extended ? 4 : 2);
+        put(to, names[i].len, 4);
         put_bytes(to, names[i]);
     }
 }
@@ -46,7 +46,7 @@ size_t scrub_names_bytes(const struct slice *names, uint32_t count)
 size_t scrub_mark_encode(const struct scrub_mark *mark, uint8_t *to)
 {
     uint8_t *at = to;
-    put_magic(&at, MARK_MAGIC, mark->extended);
+    put_magic(&at, MARK_MAGIC, mark->is_version_1);
     put(&at, mark->question, 1);
     put(&at, mark->sequence, 8);
     put(&at, mark->seed, 8);
@@ -56,21 +56,21 @@ size_t scrub_mark_encode(const struct scrub_mark *mark, uint8_t *to)
     put(&at, mark->scope.count, 2);
     put(&at, mark->cursor.part, 4);
     put(&at, mark->cursor.hash, 8);
-    if (mark->extended) {
+    if (!mark->is_version_1) {
         put(&at, (uint64_t)mark->horizon_ms, 8);
         put(&at, mark->list_bytes_max, 4);
     }
     put(&at, mark->token_count, 2);
     for (uint32_t i = 0; i < mark->token_count; i++)
         put(&at, mark->tokens[i], 8);
-    put_names(&at, mark->names, mark->name_count, mark->extended);
+    put_names(&at, mark->names, mark->name_count);
     return (size_t)(at - to);
 }
 
 size_t scrub_report_encode(const struct scrub_report *report, uint8_t *to)
 {
     uint8_t *at = to;
-    put_magic(&at, REPORT_MAGIC, report->extended);
+    put_magic(&at, REPORT_MAGIC, report->is_version_1);
     put(&at, report->sequence, 8);
     put(&at, report->token, 8);
     put(&at, report->outcome, 1);
@@ -87,7 +87,7 @@ size_t scrub_report_encode(const struct scrub_report *report, uint8_t *to)
         put(&at, (uint64_t)report->states[i].expiry_ms, 8);
         put(&at, report->states[i].digest, 8);
     }
-    put_names(&at, report->names, report->name_count, report->extended);
+    put_names(&at, report->names, report->name_count);
     return (size_t)(at - to);
 }
 
@@ -125,22 +125,21 @@ static uint32_t get_at_most(struct reader *r, unsigned len, uint32_t max)
     return r->failed ? 0 : (uint32_t)value;
 }
 
-static uint32_t get_names(struct reader *r, struct slice *names, bool extended)
+static uint32_t get_names(struct reader *r, struct slice *names)
 {
     uint32_t count = get_at_most(r, 2, SCRUB_NAMES_MAX);
     for (uint32_t i = 0; i < count; i++)
-        names[i] = get_bytes(r, extended ? get(r, 4) : get_at_most(r, 2, SCRUB_NAME_MAX_BYTES));
-    r->failed |= !extended && scrub_names_bytes(names, count) > SCRUB_NAMES_MAX_BYTES;
+        names[i] = get_bytes(r, get(r, 4));
     return count;
 }
 
-static bool get_magic(struct reader *r, const char *magic, bool *extended)
+static bool get_magic(struct reader *r, const char *magic, bool *is_version_1)
 {
     if (!slice_equal(get_bytes(r, strlen(magic)), slice_str(magic)))
         return false;
     struct slice version = get_bytes(r, 2);
-    *extended = slice_equal(version, slice_str("2 "));
-    return *extended || slice_equal(version, slice_str("1 "));
+    *is_version_1 = slice_equal(version, slice_str("1 "));
+    return *is_version_1 || slice_equal(version, slice_str("2 "));
 }
 
 static bool scope_is_valid(const struct scrub_scope *s)
@@ -151,9 +150,10 @@ static bool scope_is_valid(const struct scrub_scope *s)
 bool scrub_mark_decode(struct slice bytes, struct scrub_mark *mark)
 {
     struct reader r = {bytes, false};
-    if (!get_magic(&r, MARK_MAGIC, &mark->extended))
+    if (!get_magic(&r, MARK_MAGIC, &mark->is_version_1))
         return false;
     mark->question = get_at_most(&r, 1, SCRUB_QUESTIONS - 1);
+    r.failed |= mark->is_version_1 && mark->question != SCRUB_ASK_HELLO;
     mark->sequence = get(&r, 8);
     mark->seed = get(&r, 8);
     mark->scope.database = (uint16_t)get(&r, 2);
@@ -162,19 +162,19 @@ bool scrub_mark_decode(struct slice bytes, struct scrub_mark *mark)
     mark->scope.count = (uint16_t)get(&r, 2);
     mark->cursor.part = (uint32_t)get(&r, 4);
     mark->cursor.hash = get(&r, 8);
-    mark->horizon_ms = mark->extended ? (int64_t)get(&r, 8) : 0;
-    mark->list_bytes_max = mark->extended ? (uint32_t)get(&r, 4) : 0;
+    mark->horizon_ms = mark->is_version_1 ? 0 : (int64_t)get(&r, 8);
+    mark->list_bytes_max = mark->is_version_1 ? 0 : (uint32_t)get(&r, 4);
     mark->token_count = get_at_most(&r, 2, SCRUB_REPLICAS_MAX);
     for (uint32_t i = 0; i < mark->token_count; i++)
         mark->tokens[i] = get(&r, 8);
-    mark->name_count = get_names(&r, mark->names, mark->extended);
+    mark->name_count = get_names(&r, mark->names);
     return !r.failed && r.rest.len == 0 && scope_is_valid(&mark->scope);
 }
 
 bool scrub_report_decode(struct slice bytes, struct scrub_report *report)
 {
     struct reader r = {bytes, false};
-    if (!get_magic(&r, REPORT_MAGIC, &report->extended))
+    if (!get_magic(&r, REPORT_MAGIC, &report->is_version_1))
         return false;
     report->sequence = get(&r, 8);
     report->token = get(&r, 8);
@@ -192,6 +192,6 @@ bool scrub_report_decode(struct slice bytes, struct scrub_report *report)
         report->states[i].expiry_ms = (int64_t)get(&r, 8);
         report->states[i].digest = get(&r, 8);
     }
-    report->name_count = get_names(&r, report->names, report->extended);
+    report->name_count = get_names(&r, report->names);
     return !r.failed && r.rest.len == 0 && (report->state_count == 0 || report->name_count == 0);
 }

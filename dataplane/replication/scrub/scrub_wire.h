@@ -4,20 +4,17 @@
  * ignore. A report is the last argument of "REPLCONF ACK 0 SCRUB report", which other primaries
  * take for an acknowledgement of nothing. Numbers are little-endian.
  *
- * Version 2 is called extended. It has names of any length, and its digests cover more
- * (scrub_digest.h). A round uses it after SCRUB_ASK_HELLO, unless a replica lacks it.
+ * Both have version 2, except that a primary of 0.6.0 sends SCRUB_ASK_HELLO in version 1, and
+ * expects the report in it. That mark lacks horizon_ms and list_bytes_max.
  *
  * Pure; any thread. The decoders trust nothing, and the decoded names point into their input. */
 #pragma once
 #include <stdint.h>
 #include "slice.h"
 
-#define SCRUB_VERSION_EXTENDED 2
+#define SCRUB_VERSION 2
 #define SCRUB_REPLICAS_MAX 128
 #define SCRUB_NAMES_MAX 256
-/* The limits of messages that are not extended. */
-#define SCRUB_NAME_MAX_BYTES 8192
-#define SCRUB_NAMES_MAX_BYTES (48 * 1024)
 /* The most that any message needs besides the bytes of its names. */
 #define SCRUB_OVERHEAD_BYTES 8192
 
@@ -27,7 +24,7 @@ enum scrub_question {
     SCRUB_ASK_COUNT,     /* their number only */
     SCRUB_ASK_LIST,      /* their names, from the cursor on */
     SCRUB_ASK_KEYS,      /* the state of each named key */
-    SCRUB_ASK_FUNCTIONS, /* a state for the function libraries; extended: one for the scripts */
+    SCRUB_ASK_FUNCTIONS, /* a state for the function libraries, and one for the scripts */
     SCRUB_QUESTIONS,
 };
 
@@ -44,14 +41,14 @@ struct scrub_cursor {
 };
 
 struct scrub_mark {
-    bool extended;
+    bool is_version_1;
     enum scrub_question question;
     uint64_t sequence; /* repeated in the report */
     uint64_t seed;     /* of the digests */
     struct scrub_scope scope;
     struct scrub_cursor cursor;
-    int64_t horizon_ms;      /* extended: see struct scrub_hasher */
-    uint32_t list_bytes_max; /* extended: of the names in the report */
+    int64_t horizon_ms;      /* see struct scrub_hasher */
+    uint32_t list_bytes_max; /* of the names in the report */
     uint32_t token_count, name_count;
     uint64_t tokens[SCRUB_REPLICAS_MAX]; /* of the replicas that must answer */
     struct slice names[SCRUB_NAMES_MAX];
@@ -74,12 +71,12 @@ struct scrub_key_state {
 
 /* A node's answer to a mark. The primary describes its own data in the same way. */
 struct scrub_report {
-    bool extended; /* as its mark */
+    bool is_version_1; /* as its mark */
     uint64_t sequence;
     uint64_t token; /* identifies the replica's current link */
     enum scrub_outcome outcome;
     uint32_t rest_us; /* the pause that the replica wants before the next mark */
-    /* For SCRUB_ASK_HELLO: the replica's wall clock in ms, and its highest version or 0. */
+    /* For SCRUB_ASK_HELLO: the replica's wall clock in ms, and its highest version. */
     uint64_t digest, keys;
     bool more; /* a list continues at the cursor */
     struct scrub_cursor cursor;
@@ -89,8 +86,8 @@ struct scrub_report {
 };
 
 size_t scrub_names_bytes(const struct slice *names, uint32_t count);
-/* These write at most SCRUB_OVERHEAD_BYTES more than the names have, and return the length. The
- * names must be within the limits above, and a report has either states or names. */
+/* These write at most SCRUB_OVERHEAD_BYTES more than the names have, and return the length. A
+ * report has either states or names. */
 size_t scrub_mark_encode(const struct scrub_mark *mark, uint8_t *to);
 size_t scrub_report_encode(const struct scrub_report *report, uint8_t *to);
 /* These return false for anything but a valid message of this version. */

@@ -25,11 +25,6 @@ static bool digest_pace(void *arg, uint32_t cost)
     return !p->export->failed;
 }
 
-bool feed_compares(const struct feed_link *l)
-{
-    return !l->version_1 || ks_databases(l->export.worker->ks->shared) == 1;
-}
-
 /* PRUNE finds a key by its digest, so that must not cover what a standby changes by itself: the
  * records of XADD IDMP. */
 uint64_t feed_key_digest(struct feed_link *l, const struct entry *e, unsigned database,
@@ -39,7 +34,6 @@ uint64_t feed_key_digest(struct feed_link *l, const struct entry *e, unsigned da
     const struct scrub_hasher hasher = {.seed = scrub_seed_derive(l->seed, database),
                                         .pace = digest_pace,
                                         .arg = &pacer,
-                                        .extended = true,
                                         .horizon_ms = INT64_MAX / 2};
     if (scrub_entry_cost(e) > FEED_KEY_COST_MAX)
         return scrub_bytes_digest(&hasher, entry_key(e)) | 1;

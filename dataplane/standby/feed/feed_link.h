@@ -17,7 +17,6 @@ struct feed_link {
     char peer[STREAM_NAME_SIZE];
     bool connected, eof;
     uint64_t seed; /* of digests */
-    bool version_1;
 
     uint8_t *input;
     size_t input_at, input_len, input_size;
@@ -90,8 +89,6 @@ bool feed_command_writes(const struct command *command);
 /* A key's writers, or the whole feed, wait for its digest. Above this scrub_entry_cost(), the
  * digest covers only the name, and the key is always sent. */
 #define FEED_KEY_COST_MAX (1u << 18)
-/* Returns false if the other end's digests are unusable (feed_wire.h). */
-bool feed_compares(const struct feed_link *l);
 /* [fiber] if may_yield. The key must be claimed. */
 uint64_t feed_key_digest(struct feed_link *l, const struct entry *e, unsigned database,
                          bool may_yield);

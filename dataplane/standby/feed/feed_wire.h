@@ -29,9 +29,7 @@
  * splits MSET, DEL and UNLINK. Any other write to slots of both kinds ends the feed. */
 #pragma once
 
-/* VERSION is 1 or 2. They differ only in the digests of keys outside database 0, which in version 1
- * can equal those of other databases. A node with several databases therefore compares nothing in
- * version 1: its slots are cleared and copied. */
+#define FEED_VERSION "2"
 
 /* As FUNCS, it makes the sender list its libraries, because their digest is odd. */
 #define FEED_FUNCTIONS_ALL UINT64_C(2)

@@ -71,8 +71,7 @@ static void handshake(struct receiver *r)
     struct auth_request auth =
         auth_request_configured(slice_str(config->site_user), config->site_password);
     const struct slice argv[] = {slice_str("CLUSTER"), slice_str("SITEFEED"),
-                                 slice_str(r->link.version_1 ? "1" : "2"),
-                                 slice_str(lz4 ? "lz4" : "no")};
+                                 slice_str(FEED_VERSION), slice_str(lz4 ? "lz4" : "no")};
     x->stream->ops->name_peer(x->stream, r->link.peer);
     request_put(&x->stream->out, auth.argv, auth.argc);
     request_put(&x->stream->out, argv, count_of(argv));
@@ -426,7 +425,6 @@ static void start_run(struct mail *mail, void *worker)
     feed_link_init(l, &receiver_kind, w);
     l->message_max_bytes = UNIT_EXTRA_BYTES + w->config->client_query_buffer_limit_bytes;
     l->seed = rng_next(&w->rng) >> 1;
-    l->version_1 = job->version_1;
     x->out = &r->no_output;
     r->job = job;
     r->epoch = atomic_load_explicit(&feed_table(w)->epoch, memory_order_relaxed);

@@ -183,7 +183,7 @@ static void slot_digests(struct visit *v)
     bytes_add(&v->digests, &head, sizeof(head));
     bool clears =
         hash_slot_set_has(&v->receiver->replaced, v->slot) && receiver_is_full(v->receiver);
-    if (keys <= FEED_DIGESTS_MAX && !clears && feed_compares(&v->receiver->link))
+    if (keys <= FEED_DIGESTS_MAX && !clears)
         slot_visit(v, -1);
     head |= (v->digests.len - at) / sizeof(head) - 1;
     if (v->digests.failed)

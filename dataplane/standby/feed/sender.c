@@ -248,8 +248,9 @@ static const char *request_refusal(const struct call *c)
 {
     const uint32_t others =
         SESSION_PUBSUB | SESSION_MONITOR | SESSION_TRACKS | SESSION_REPLCONF | SESSION_PRIMARY;
-    if (!slice_equal_word(c->argv[2], "1") && !slice_equal_word(c->argv[2], "2"))
-        return "ERR This node supports only versions 1 and 2 of the feed protocol";
+    if (!slice_equal_word(c->argv[2], FEED_VERSION))
+        return "ERR This node supports only version " FEED_VERSION " of the feed protocol. Upgrade "
+               "an older standby to 0.6.0 first";
     if (!slice_equal_word(c->argv[3], "lz4") && !slice_equal_word(c->argv[3], "no"))
         return "ERR The compression of a feed must be lz4 or no";
     if (!call_may_read_all(c))
@@ -278,7 +279,6 @@ void feed_command(struct call *c)
     c->session->stream->ops->name_peer(c->session->stream, s->link.peer);
     s->link.message_max_bytes = FEED_DIGESTS_MAX * sizeof(uint64_t) + ((size_t)1 << 20);
     s->link.shares_input = true;
-    s->link.version_1 = slice_equal_word(c->argv[2], "1");
     s->caller = c->session;
     s->compresses = slice_equal_word(c->argv[3], "lz4");
     s->staged.may_fail = s->held.may_fail = true;

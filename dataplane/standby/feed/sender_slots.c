@@ -196,8 +196,6 @@ static void unit_end(struct sender *s)
 static void slot_reconcile(struct sender *s, unsigned slot, struct slice digests)
 {
     struct export *x = &s->link.export;
-    if (!feed_compares(&s->link))
-        digests.len = 0;
     if (digests.data && digests.len == 0) {
         unit_end(s);
         feed_message_put(&s->staged, NULL, 0, "CLEAR %u-%u -1", slot, slot);

@@ -83,10 +83,8 @@ static void group_digest(struct digest_sink *sink, const struct xstream_group *g
         sink->id(sink, xstream_key_id(ordered_row(at)->key));
         if (nack->consumer)
             sink->bytes(sink, slice_from(nack->consumer->name, nack->consumer->name_len));
-        if (sink->extended) {
-            sink->number(sink, (uint64_t)nack->delivered_ms);
-            sink->number(sink, nack->deliveries);
-        }
+        sink->number(sink, (uint64_t)nack->delivered_ms);
+        sink->number(sink, nack->deliveries);
     }
 }
 
@@ -142,7 +140,7 @@ static void digest(const void *object, struct digest_sink *sink)
     for (struct ordered_pos at = ordered_map_first(&s->groups);
          at.leaf && sink->with_state && !sink->stopped; at = ordered_next(at))
         group_digest(sink, ordered_row(at)->value);
-    if (sink->extended)
+    if (sink->with_state)
         idmp_digest(sink, s->idmp);
 }
 

@@ -281,12 +281,11 @@ def changes_under_a_plan(a, b, c):
 
 
 class DyingTarget:
-    """Mocks a source, a target and the target's replica, so that the target dies at an exact point of a run.
-    They are from before NOEVICT, which their version does not show."""
+    """Mocks a source, a target and the target's replica, so that the target dies at an exact point of a run."""
     IDS = ["a" * 40, "b" * 40, "c" * 40]
 
-    def __init__(self, last_command, promotes):
-        self.last_command, self.promotes, self.dead = last_command, promotes, False
+    def __init__(self, last_command, promotes, version="0.6.0"):
+        self.last_command, self.promotes, self.version, self.dead = last_command, promotes, version, False
         self.jobs, mock = [], self
 
         class Handler(socketserver.StreamRequestHandler):
@@ -294,8 +293,7 @@ class DyingTarget:
                 me = mock.servers.index(self.server)
                 while (head := self.rfile.readline()) and not (mock.dead and me == 1):
                     lines = [self.rfile.readline().strip().decode() for _ in range(2 * int(head[1:]))]
-                    reply = "-ERR syntax error" if "NOEVICT" in lines else mock.reply(me, lines[1::2][:2][-1])
-                    self.wfile.write(mock.encode(reply).encode())
+                    self.wfile.write(mock.encode(mock.reply(me, lines[1::2][:2][-1])).encode())
 
         self.servers = [socketserver.ThreadingTCPServer((STOCK_IP, 0), Handler) for _ in self.IDS]
         self.names = ["%s:%d" % server.server_address for server in self.servers]
@@ -322,8 +320,8 @@ class DyingTarget:
                 return "-ERR Target node is not reachable on the cluster bus"
             self.jobs = [["name", "1", "target_node", self.IDS[1], "slot_ranges", "0-0", "state", "success"]]
             return "+OK"
-        info = "cluster_state:ok\r\nslotwire_version:0.6.0\r\n"
-        return {"NODES": self.nodes(me), "INFO": info, "replication": "role:master", "GETSLOTMIGRATIONS": self.jobs,
+        info = "cluster_state:ok\r\nslotwire_version:%s\r\n" % self.version
+        return {"NODES": self.nodes(me), "INFO": info, "GETSLOTMIGRATIONS": self.jobs,
                 "SHARDS": [["nodes", [["id", node] for node in shard]] for shard in (self.IDS[:1], self.IDS[1:])]}.get(word, "-ERR")
 
 
@@ -332,6 +330,10 @@ def dead_target():
         source, target, _ = DyingTarget("succeeds", promotes=False).names
         return target + " is flagged as failing" in tool("reshard", source, "--to", target, "--slots", 0, "--yes", "--timeout", 1, code=1)
 
+    old = DyingTarget("succeeds", promotes=False, version="0.5.0")
+    tool("reshard", old.names[0], "--to", old.names[1], "--slots", 0, "--yes", code=1, shows="Upgrade it to 0.6.0 first")
+    tool("check", old.names[0], code=1, shows="Upgrade it to 0.6.0 first")
+    expect("a migration has started at a node of 0.5.0", old.dead, False)
     within(120, "a target without a successor is reported", failure_is_reported)
     for last_command in ("refused", "succeeds"):
         source, target, replica = DyingTarget(last_command, promotes=True).names

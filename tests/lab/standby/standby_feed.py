@@ -553,7 +553,9 @@ def cross_slot_queues():
 def raw_feed(source, ranges):
     """Returns a connection that acts as a standby without data."""
     node = Node(source.host)
-    ok(node, "CLUSTER", "SITEFEED", 1, "no")
+    refusal = node.call("CLUSTER", "SITEFEED", 1, "no")
+    expect("the refusal of an old standby", b"to 0.6.0 first" in refusal, True)
+    ok(node, "CLUSTER", "SITEFEED", 2, "no")
     node.client.send("SITE", "START", ranges, 1, 0, 0)
     read_until(node.client, b"NEED")
     return node.client

@@ -14,7 +14,7 @@ def main():
             form([mixed, *redis])
             Cluster([pure]).form(1)
             for standby, source in (mixed, pure), (pure, mixed):
-                await_reply(standby, b"Redis, Valkey or an earlier slotwire", "CLUSTER", "SITE", "FOLLOW", source.host, 6379)
+                await_reply(standby, b"Redis, Valkey or a slotwire older", "CLUSTER", "SITE", "FOLLOW", source.host, 6379)
                 ok(standby, "SET", "b", 1)
             expect("its INFO site", mixed.call("INFO", "site"), b"")
         finally:

@@ -23,8 +23,7 @@ static void round_feed(const struct scrub_report *report)
     static struct scrub_local local;
     static struct scrub_report other;
     round = (struct scrub_round){.slots = 1, .repair = true, .peer_count = 1, .found = on_finding};
-    size_t name_max = report->extended ? scrub_names_bytes(report->names, report->name_count)
-                                       : SCRUB_NAME_MAX_BYTES;
+    size_t name_max = scrub_names_bytes(report->names, report->name_count);
     round.arg = &name_max;
     scrub_round_begin(&round);
     for (unsigned i = 0; i < STEPS && round.step.kind != SCRUB_STEP_DONE; i++) {

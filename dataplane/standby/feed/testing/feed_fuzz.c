@@ -96,7 +96,7 @@ static void receiver_try(struct test_node *node, struct slice input)
 static void sender_try(struct test_node *node, struct slice input)
 {
     struct test_client *c = test_connect(node, 0);
-    TEST_SEND(c, "FLUSHALL\r\nSET b 1\r\nCLUSTER SITEFEED 1 no\r\n");
+    TEST_SEND(c, "FLUSHALL\r\nSET b 1\r\nCLUSTER SITEFEED 2 no\r\n");
     (void)exports_run(test_worker(node, 0), 1000);
     CHECK(strcmp(test_replies(c, NULL), "+OK\r\n+OK\r\n+OK\r\n") == 0);
     feed_finish(node, c->stream, input);
