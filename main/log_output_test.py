@@ -171,24 +171,10 @@ def check_crash(node: Node) -> None:
 
 
 def check_invalid_directives() -> None:
-    """Released versions ignored the three directives, so any value must still start."""
-    with system_logger() as logger:
-        with running_node("--syslog-enabled", "yes", "--syslog-facility", "mail", "--syslog-ident", "two", "words"):
-            message = receive(logger, "syslog-facility must be")
-            assert message.startswith("<132>") and " two words[" in message, message
-    with running_node("--syslog-enabled", "perhaps") as node:
-        node.await_output("syslog-enabled must be yes or no, not 'perhaps'")
-        assert b"syslog_lines_dropped:0\r\n" in node.call("INFO")
-
-
-def check_test_config() -> None:
-    def output(*options: str) -> str:
-        return subprocess.check_output([sys.argv[1], "--test-config", "--nic", "tap:sw0", "--ip", "10.77.0.1/24",
-                                        *options], text=True)
-
-    assert "syslog-enabled must be yes or no, not 'true'" in output("--syslog-enabled", "true")
-    assert "local7, not 'mail'" in output("--syslog-enabled", "yes", "--syslog-facility", "mail")
-    assert "syslog" not in output("--syslog-enabled", "yes", "--syslog-facility", "daemon")
+    for name, value in ("syslog-enabled", "true"), ("syslog-facility", "mail"):
+        done = subprocess.run([sys.argv[1], "--test-config", "--nic", "tap:sw0", "--ip", "10.77.0.1/24", "--" + name, value],
+                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
+        assert done.returncode != 0 and name in done.stdout and "must be" in done.stdout, done.stdout
 
 
 def main() -> int:
@@ -206,7 +192,6 @@ def main() -> int:
         check_syslog(node)
         check_crash(node)
     check_invalid_directives()
-    check_test_config()
     return 0
 
 

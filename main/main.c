@@ -632,8 +632,6 @@ static bool start_test(const struct config *config, struct config_trace *trace,
     char note[CONFIG_APPLY_ERROR_SIZE];
     if (!config_apply_test(config, err))
         return false;
-    if (!config_log_check(config, note, sizeof(note)))
-        config_trace_note(trace, note);
     if (!config_apply_test_pidfile(config, note))
         config_trace_note(trace, note);
     return true;

@@ -23,13 +23,12 @@ static bool parse_octal(struct slice word, int64_t *out)
     return true;
 }
 
-/* These sizes are integers in Redis and Valkey, but earlier releases accepted them with a unit. */
+/* These two are integers because of their value -1, but take a unit as in Valkey. */
 static bool parse_size(const struct option *option, struct slice word, int64_t *out)
 {
     uint64_t bytes;
     bool is_size = option->offset == offsetof(struct config, commandlog_request_bytes) ||
-                   option->offset == offsetof(struct config, commandlog_reply_bytes) ||
-                   option->offset == offsetof(struct config, set_max_listpack_value);
+                   option->offset == offsetof(struct config, commandlog_reply_bytes);
     if (!is_size || !parse_memory(word, &bytes) || bytes > INT64_MAX)
         return false;
     *out = (int64_t)bytes;

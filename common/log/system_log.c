@@ -1,6 +1,5 @@
 #include "system_log.h"
 #include <stdio.h>
-#include <strings.h>
 #include <sys/socket.h>
 #include <sys/un.h>
 #include <syslog.h>
@@ -11,22 +10,6 @@ static struct {
     int fd, facility;
     char ident[LOG_IDENT_MAX + 1];
 } logger = {.fd = -1};
-
-int system_log_facility(const char *name)
-{
-    static const struct {
-        const char *name;
-        int value;
-    } facilities[] = {{"user", LOG_USER},     {"daemon", LOG_DAEMON}, {"local0", LOG_LOCAL0},
-                      {"local1", LOG_LOCAL1}, {"local2", LOG_LOCAL2}, {"local3", LOG_LOCAL3},
-                      {"local4", LOG_LOCAL4}, {"local5", LOG_LOCAL5}, {"local6", LOG_LOCAL6},
-                      {"local7", LOG_LOCAL7}};
-    for (size_t i = 0; i < count_of(facilities); i++) {
-        if (strcasecmp(name, facilities[i].name) == 0)
-            return facilities[i].value;
-    }
-    return -1;
-}
 
 bool system_log_open(const char *ident, int facility)
 {

@@ -8,8 +8,6 @@
 
 #define LOG_SYSLOG_PATH "/dev/log"
 
-/* Returns the facility for a value of syslog-facility, or -1 if there is none. */
-int system_log_facility(const char *name);
 /* Returns false and sets errno if the socket cannot be created. */
 bool system_log_open(const char *ident, int facility);
 void system_log_close(void);

@@ -107,23 +107,6 @@ static bool value_set(const struct loading *loading, struct slice name, struct s
     return set;
 }
 
-/* Release 0.3.0 ignored these directives whatever their values, and its files must still load.
- * Returns true, with a warning, if name is one of them. */
-static bool invalid_value_ignore(const struct loading *loading, struct slice name,
-                                 const char *reason)
-{
-    char warning[CONFIG_ERROR_SIZE];
-    if (!slice_equal_word(name, "aof-timestamp-enabled") &&
-        !slice_equal_word(name, "cluster-manual-failover-timeout") &&
-        !slice_equal_word(name, "cluster-ping-interval") &&
-        !slice_equal_word(name, "latency-tracking-info-percentiles"))
-        return false;
-    snprintf(warning, sizeof(warning), "WARNING: ignoring an invalid value of %.40s: %.160s",
-             config_option_name(config_option_find(name)), reason);
-    config_trace_note(loading->trace, warning);
-    return true;
-}
-
 /* words: its name first. */
 static bool directive_set(const struct loading *loading, const struct slice *words, int count,
                           char reason[CONFIG_ERROR_SIZE])
@@ -143,7 +126,7 @@ static bool directive_set(const struct loading *loading, const struct slice *wor
     }
     if (count == 2 ? !value_set(loading, words[0], words[1], reason)
                    : !config_set(loading->config, words[0], words + 1, count - 1, true, reason))
-        return count > 1 && invalid_value_ignore(loading, words[0], reason);
+        return false;
     note_accepted(loading, words[0]);
     return true;
 }

@@ -218,23 +218,11 @@ static void test_notes_are_bounded(void **state)
     config_trace_free(trace);
 }
 
-static void test_values_that_0_3_0_ignored_still_load(void **state)
+static void test_a_timeout_beyond_the_range_is_clamped(void **state)
 {
-    expect_told(
-        "cluster-ping-interval 1 s\ncluster-manual-failover-timeout 0\n"
-        "cluster-manual-failover-timeout 2147483647\n"
-        "latency-tracking-info-percentiles 50,99\n",
-        0, NULL,
-        "WARNING: ignoring an invalid value of cluster-ping-interval: wrong number of arguments\n"
-        "WARNING: ignoring an invalid value of cluster-manual-failover-timeout: argument must be "
-        "between 1000 and 60000 inclusive\n"
-        "WARNING: cluster-manual-failover-timeout 2147483647 is outside the supported range: "
-        "using 60000\n"
-        "WARNING: ignoring an invalid value of latency-tracking-info-percentiles: Invalid "
-        "latency-tracking-info-percentiles parameters\n");
-    expect_told(
-        "aof-timestamp-enabled no # default\n", 0, NULL,
-        "WARNING: ignoring an invalid value of aof-timestamp-enabled: wrong number of arguments\n");
+    expect_told("cluster-manual-failover-timeout 2147483647\n", 0, NULL,
+                "WARNING: cluster-manual-failover-timeout 2147483647 is outside the supported "
+                "range: using 60000\n");
 }
 
 int main(void)
@@ -248,7 +236,7 @@ int main(void)
         cmocka_unit_test(test_who_means_both_is_told),
         cmocka_unit_test(test_who_loses_nothing_is_not_told),
         cmocka_unit_test(test_notes_are_bounded),
-        cmocka_unit_test(test_values_that_0_3_0_ignored_still_load),
+        cmocka_unit_test(test_a_timeout_beyond_the_range_is_clamped),
     };
     return cmocka_run_group_tests_name("redis_directives", tests, NULL, NULL);
 }

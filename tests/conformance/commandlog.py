@@ -108,9 +108,9 @@ def slowlog_rename_applies():
 
 
 def sizes_have_units():
-    names = "commandlog-request-larger-than", "commandlog-reply-larger-than", "set-max-listpack-value"
+    names = "commandlog-request-larger-than", "commandlog-reply-larger-than"
     client = restart_with("".join(name + " 2kb\n" for name in names))
-    expect("the sizes", [client.call("CONFIG", "GET", name)[1] for name in names], [b"2048"] * 3)
+    expect("the sizes", [client.call("CONFIG", "GET", name)[1] for name in names], [b"2048"] * 2)
 
 
 def main():
