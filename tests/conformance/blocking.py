@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Clients that wait for keys, on this node and on redis-server 7.0: the same steps, one after the other; who is
+"""Clients that wait for keys, on this node and on redis-server: the same steps, one after the other; who is
 served by a step, with what, and who still waits, must be the same.
 
 usage: blocking.py OURS_HOST THEIRS_PORT [--steps N] [--seed S] [--protocol 2|3] [--clients N]"""

@@ -192,10 +192,9 @@ def alone(nodes):
     ours, stock = nodes
     later = (b"FLUSHSLOT ", b"SLOT-STATS ", b"MIGRATESLOTS ", b"GETSLOTMIGRATIONS", b"CANCELSLOTMIGRATIONS",
              b"SITE ", b"SITEFEED ", b"SITEINFO ", b"SYNCSLOTS ", b"SYNC ", b"VOTERS ", b"REPLICATE NO ONE")  # than Redis 7.4
-    if oracle.level() < (7, 4):
+    if oracle.differs("CLUSTER MYSHARDID"):
         later += (b"MYSHARDID",)
-    theirs = [line for line in syntax(stock) if not oracle.differs("cluster|%s:help" % line.decode().lower())]
-    compare("CLUSTER HELP", [line for line in syntax(ours) if not line.startswith(later)], theirs)
+    compare("CLUSTER HELP", [line for line in syntax(ours) if not line.startswith(later)], syntax(stock))
     # Else it would not know its address before another node tells it.
     expect("CONFIG SET", stock.call("CONFIG", "SET", "cluster-announce-ip", stock.host), b"OK")
     within(10, "the size is counted", lambda: stock.info()["cluster_size"] == "0")

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The same commands to one of our nodes and to redis-server 7.0, each with a third of the slots of one cluster: replies
+"""The same commands to one of our nodes and to redis-server, each with a third of the slots of one cluster: replies
 and errors are equal when ids, addresses and slots are given the same names.
 
 Runs inside a laboratory with one node in cluster mode."""
@@ -339,7 +339,7 @@ class Side:
 
     def say(self, line):
         reply = self.client.call(*self.words_of(line))
-        return self.comparable(reply if isinstance(self.node, Ours) else oracle.in_old_words(reply))
+        return self.comparable(oracle.in_its_words(reply) if isinstance(self.node, Ours) else reply)
 
 
 differences = []

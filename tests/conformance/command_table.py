@@ -58,8 +58,6 @@ FIELDS = ["name", "arity", "flags", "first key", "last key", "step", "ACL catego
 def compare_info(name, ours, theirs):
     found = []
     for i, field in enumerate(FIELDS):
-        if field == "arity" and name in ("zrank", "zrevrank") and (ours[i], theirs[i]) == (-3, 3):
-            continue  # WITHSCORE is available at both levels
         if field == "arity" and name == "cluster|replicate" and (ours[i], theirs[i]) == (-3, 3):
             continue  # Valkey's NO ONE
         if ours[i] != theirs[i] and not oracle.differs(f"{name}:{field}"):

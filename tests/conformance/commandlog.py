@@ -77,19 +77,17 @@ def permitted(client):
 
 
 def slowlog_rules_apply():
-    """At each level, the printed rules must have the effect of the original ones."""
+    """The printed rules must have the effect of the original ones."""
     client, everything = Client(HOST), ["GET", "LEN", "RESET"]
-    for level in "7.0", "7.4":
-        expect("CONFIG SET", client.call("CONFIG", "SET", "redis-compatibility", level), b"OK")
-        for rules, wanted in (("+@all -slowlog", []), ("+@admin -slowlog|get", ["LEN", "RESET"]), ("+@admin", everything),
-                              ("+@all -slowlog +commandlog", everything), ("+@all -slowlog +commandlog|len", ["LEN"]),
-                              ("+commandlog", everything), ("+commandlog -commandlog|reset", ["GET", "LEN"]),
-                              ("+commandlog -@admin", []), ("+slowlog", []), ("+@all -commandlog", [])):
-            for _ in "given", "printed":
-                expect(rules, client.call("ACL", "SETUSER", "ann", "reset", *rules.split()), b"OK")
-                expect("%s at level %s" % (rules, level), permitted(client), wanted)
-                user = client.call("ACL", "GETUSER", "ann")
-                rules = user[user.index(b"commands") + 1].decode()
+    for rules, wanted in (("+@all -slowlog", []), ("+@admin -slowlog|get", ["LEN", "RESET"]), ("+@admin", everything),
+                          ("+@all -slowlog +commandlog", everything), ("+@all -slowlog +commandlog|len", ["LEN"]),
+                          ("+commandlog", everything), ("+commandlog -commandlog|reset", ["GET", "LEN"]),
+                          ("+commandlog -@admin", []), ("+slowlog", []), ("+@all -commandlog", [])):
+        for _ in "given", "printed":
+            expect(rules, client.call("ACL", "SETUSER", "ann", "reset", *rules.split()), b"OK")
+            expect(rules, permitted(client), wanted)
+            user = client.call("ACL", "GETUSER", "ann")
+            rules = user[user.index(b"commands") + 1].decode()
     client.call("ACL", "SETUSER", "ann", "reset", "on", ">secret", "+@all", "-slowlog")
     client.call("AUTH", "ann", "secret")
     expect("COMMANDLOG GET", client.call("COMMANDLOG", "GET", 1, "slow")[:6], b"NOPERM")

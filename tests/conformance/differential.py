@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The same random commands to this node and to redis-server 7.0: every reply must be equal.
+"""The same random commands to this node and to redis-server: every reply must be equal.
 
 usage: differential.py OURS_HOST THEIRS_PORT [--commands N] [--seed S] [--protocol 2|3] [--only FAMILY...]
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The same random commands to this node and to redis-server 7.0, with a subscriber on each: the keyspace events
+"""The same random commands to this node and to redis-server, with a subscriber on each: the keyspace events
 must be the same, in the same order.
 
 usage: events.py OURS_HOST THEIRS_PORT [--commands N] [--seed S] [--only FAMILY...]"""

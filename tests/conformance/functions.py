@@ -82,7 +82,7 @@ def replies():
 def compare_replies(ours, theirs):
     different = 0
     for words in replies():
-        got, want = ours.call(*words), oracle.in_old_words(theirs.call(*words))
+        got, want = oracle.in_its_words(ours.call(*words)), theirs.call(*words)
         if words == ["FUNCTION", "DUMP"] and oracle.differs("rdb_version"):
             got, want = got[:-DUMP_FOOTER_BYTES], want[:-DUMP_FOOTER_BYTES]
         got, want = repr(got), repr(want)

@@ -13,7 +13,7 @@ FAR_ID = b"18446744073709551615-18446744073709551614"
 
 
 def with_last_entry(command):
-    """XREAD's ID + works at every level, but is invalid before Redis 7.4. Later oracles get it in place of an error."""
+    """XREAD's ID + is invalid before Redis 7.4. Later oracles get it in place of an error."""
     old, new = (b">", b"+") if oracle.version() >= (7, 4) else (b"+", b"-")
     return [new if word == old else word for word in command]
 

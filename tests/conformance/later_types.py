@@ -117,8 +117,6 @@ class Comparison:
                      "SADD a p 3 1 q", "SREM a p", "SADD b p x*65", "RPUSH c 1 2 3 4", "RPUSH d 1 2 3 4 5", "SREM b x*65",
                      "DEBUG RELOAD"):
             self.run(text)
-        self.ours.call("CONFIG", "SET", "redis-compatibility", "7.0")
-        expect("encodings at level 7.0", [name for name, _ in encodings(self.ours)], [b"hashtable"] * 2 + [b"quicklist"] * 2)
 
     def run_all(self, rng, count):
         for generator in PLANS[self.name][1]:

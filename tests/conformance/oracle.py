@@ -1,10 +1,8 @@
-"""The version of the installed redis-server, which is the tests' oracle, and its known differences from Redis 7.0.
+"""The version of the redis-server in PATH, which is the tests' oracle, and its known differences from the node.
 
-By default slotwire replies as Redis 7.0 does. Against that version on x86-64 no row of DIFFERENCES applies, and every
-function here returns its input unchanged. Against a later version, the rows up to that version apply, and nothing else is
-exempt. If the test gives the node redis-compatibility 7.4, a row up to 7.4 applies only if it says
-why it stays. SLOTWIRE_EXEMPT is a pattern of further rows to apply, for debugging one difference at a time.
-The rows were checked against Redis 7.4 and 8.0, so a row may name an earlier release than the one that changed."""
+The node replies as Redis 7.4 does. A row of DIFFERENCES is a change in Redis, and applies if exactly one of the two servers
+has it. The node has the changes up to 7.4, except those that say why it does not. Nothing else is exempt.
+The rows were checked against Redis 7.0, 7.4 and 8.0, so a row may name an earlier release than the one that changed."""
 import functools
 import os
 import re
@@ -22,12 +20,12 @@ class Difference(NamedTuple):
     command: object = None  # a predicate on a command's words in upper case: the generators omit such commands
     cluster_command: object = None  # the same, only if the servers are cluster nodes
     script: str = None  # a pattern: the generators omit scripts that match it
-    wording: tuple = None  # a pattern in the oracle's replies, and its text in Redis 7.0
+    wording: tuple = None  # a pattern in the node's replies, and its text before the change
     reply: tuple = None  # a pattern of command names, and a function that removes the difference from a reply
     their_reply: tuple = None  # the same, with a function of both replies that returns the oracle's without the difference
     prepare: object = None  # a function that returns the commands to send before a command
     items: set = None  # names that single tests look up with differs()
-    stays: str = None  # why the node also differs at redis-compatibility 7.4
+    stays: str = None  # why the node does not have a change of Redis 7.4 or earlier
 
 
 def each_leaf(function, reply):
@@ -85,8 +83,12 @@ def with_sorted_consumer_fields(reply):
     return [with_sorted_consumer_fields(element) for element in reply]
 
 
-def any_collection_encoding(reply):
-    return b"collection" if reply in (b"listpack", b"intset", b"quicklist", b"hashtable", b"skiplist") else reply
+def with_our_encoding(ours, theirs):
+    """Returns ours if Redis 7.2 can have that encoding for a value that has theirs in Redis 7.0."""
+    small_list_or_set = ours == b"listpack" and theirs in (b"quicklist", b"hashtable")
+    by_arguments = (ours, theirs) in ((b"hashtable", b"listpack"), (b"skiplist", b"listpack"), (b"hashtable", b"intset"),
+                                      (b"listpack", b"intset"))
+    return ours if small_list_or_set or by_arguments else theirs
 
 
 def consumers_of(command):
@@ -106,19 +108,19 @@ def fields(commands, *names):
 
 
 V7_2, V7_4, V8_0 = (7, 2), (7, 4), (8, 0)
-STORED = "stored formats do not depend on the level, so that Redis 7.0 can read them"
-SAME_DOCS = "COMMAND DOCS is the same at both levels, and describes the same syntax"
+STORED = "the node writes formats that Redis 7.0 can read"
+SAME_DOCS = "Redis 7.0's COMMAND DOCS describes the same syntax"
 DIFFERENCES = [
     Difference(V7_2, "doubles have their shortest form", reply=(rb"B?Z.*|EVAL", doubles_as(b"%.17g"))),
     Difference(V7_2, "doubles are printed by Grisu2", their_reply=(rb"B?Z.*|EVAL", with_our_shortest),
                stays="Grisu2 sometimes misses the shortest or the closest digits; the values are equal"),
     Difference(V7_2, "DEBUG DIGEST hashes the shortest form of scores", items={"digest:zset"},
-               stays="nodes of both levels must have the same digest"),
+               stays="nodes of all releases must have the same digest"),
     Difference(V7_2, "Lua numbers are passed to commands in their shortest form", script=r"1e15 \*|\* 1e15"),
     Difference(V7_2, "small lists and sets are listpacks, and the number of arguments can select the encoding",
-               reply=(rb"OBJECT", any_collection_encoding)),
-    Difference((7, 0), "ZRANK and ZREVRANK have a fixed arity before Redis 7.2", stays="WITHSCORE is available at both levels",
-               command=lambda w: version() < V7_2 and w[0] in (b"ZRANK", b"ZREVRANK") and len(w) > 3),
+               their_reply=(rb"OBJECT", with_our_encoding)),
+    Difference(V7_2, "ZRANK and ZREVRANK take WITHSCORE", items=fields("zrank zrevrank", "arity"),
+               command=lambda w: w[0] in (b"ZRANK", b"ZREVRANK") and len(w) > 3),
     Difference(V7_2, "LSET truncates its index to 32 bits in a listpack", stays="that overwrites the wrong element",
                command=lambda w: w[0] == b"LSET" and len(w) > 2 and w[2] in (b"%d" % (2**63 - 1), b"%d" % -2**63)),
     Difference(V7_2, "consumers report their last successful read",
@@ -169,37 +171,29 @@ DIFFERENCES = [
     Difference(V7_2, "COMMAND GETKEYS takes a command without arguments",
                items=fields("command|getkeys command|getkeysandflags", "arity"), stays="that is an error in both versions"),
     Difference(V7_2, "WAIT is in the category @blocking", items=fields("wait", "ACL categories"),
-               stays="ACL rules grant the same permissions at both levels"),
+               stays="stored ACL rules must keep their effect"),
     Difference(V7_2, "blocking commands lose the flag noscript",
                items=fields("blpop brpop blmove brpoplpush bzpopmin bzpopmax wait", "flags")),
     Difference(V7_2, "routing tips", items=fields(
         "client|setname acl|deluser acl|save acl|setuser config|resetstat config|rewrite latency|reset randomkey scan "
         "msetnx", "tips")),
     Difference(V7_2, "commands that are allowed while loading", items=fields("cluster|shards cluster|slots", "flags")),
-    Difference(V7_2, "CLUSTER MYSHARDID", items={"cluster|myshardid:help"}),
+    Difference(V7_2, "CLUSTER MYSHARDID", items={"CLUSTER MYSHARDID"}),
     Difference(V7_2, "a push message follows the reply of its command", items={"DEBUG PROTOCOL push"}),
     Difference(V7_2, "new users have the flag sanitize-payload", items={"acl:sanitize-payload"}),
+    Difference(V7_2, "command rules are printed as they were given", items={"acl:commands"}),
     Difference(V7_2, "a woken command runs again on all its keys, not only on the one that is ready",
                items={"blocking:several keys"}),
     Difference(V7_2, "SET with PXAT is propagated as the client wrote it", items={"effects:PXAT"},
-               stays="the replication stream does not depend on the level"),
-    Difference(V7_2, "new INFO fields", items=fields(
-        "acl_access_denied_auth acl_access_denied_channel acl_access_denied_cmd acl_access_denied_key eventloop_cycles "
-        "eventloop_duration_cmd_sum eventloop_duration_sum instantaneous_eventloop_cycles_per_sec "
-        "instantaneous_eventloop_duration_usec listener0 total_blocking_keys total_blocking_keys_on_nokey", "info")),
-    Difference(V7_2, "new directives", items=fields("cluster-announce-human-nodename", "directive")),
+               stays="both forms have the same effect"),
     Difference(V7_4, "redis.log's error text", wording=(rb"Invalid log level", b"Invalid debug level")),
-    Difference(V7_4, "a list element that exceeds a listpack's limit is stored as it is", items={"plain list nodes"}),
-    Difference(V7_4, "new INFO fields", items=fields(
-        "allocator_muzzy client_output_buffer_limit_disconnections client_query_buffer_limit_disconnections "
-        "expired_subkeys mem_overhead_db_hashtable_rehashing pubsub_clients total_watched_keys watching_clients", "info")),
-    Difference(V7_4, "new directives", items=fields(
-        "aof-rewrite-cpulist bgsave-cpulist bio-cpulist server-cpulist hide-user-data-from-log", "directive")),
-    Difference((7, 0), "SORT rejects a pattern in the key's slot", stays="the node accepts it at both levels",
+    Difference(V7_4, "a list element that exceeds a listpack's limit is stored as it is", items={"plain list nodes"},
+               stays=STORED),
+    Difference(V7_4, "SORT in a cluster takes a pattern in the key's slot",
                cluster_command=lambda w: w[0].startswith(b"SORT") and any(
                    option in (b"BY", b"GET") and b"{" in pattern for option, pattern in zip(w, w[1:]))),
-    Difference(V7_4, "SORT takes BY and GET patterns in a cluster",
-               cluster_command=lambda w: w[0].startswith(b"SORT") and (b"BY" in w or b"GET" in w)),
+    Difference(V7_4, "the error for any other pattern gives the reason",
+               wording=(rb"(denied in Cluster mode) when keys formed by the pattern may be in different slots", rb"\1")),
     Difference(V7_4, "a cluster node has only one database", cluster_command=lambda w: w[0] == b"COPY" and b"DB" in w),
     Difference(V7_4, "a negative SCAN cursor is invalid", command=lambda w: w[:2] == [b"SCAN", b"-1"]),
     Difference(V7_4, "HSCAN takes NOVALUES", command=lambda w: w[0].endswith(b"SCAN") and b"NOVALUES" in w),
@@ -249,14 +243,9 @@ def version():
     return found
 
 
-def level():
-    """Returns (major, minor) of the node's redis-compatibility."""
-    return V7_4 if "redis-compatibility 7.4" in os.environ.get("SLOTWIRE_EXTRA", "") else (7, 0)
-
-
 def applies(row):
-    exempt = os.environ.get("SLOTWIRE_EXEMPT")
-    return row.since <= version() and bool(row.since > level() or row.stays or exempt and re.search(exempt, row.what))
+    node_has_it = row.since <= V7_4 and not row.stays
+    return node_has_it != (row.since <= version())
 
 
 @functools.cache
@@ -286,8 +275,8 @@ def prepared(commands):
     return [c for command in commands for c in [*(p for rule in rules("prepare") for p in rule(command)), command]]
 
 
-def in_old_words(reply):
-    """Returns the oracle's reply with the texts of Redis 7.0."""
+def in_its_words(reply):
+    """Returns the node's reply with the texts of an older oracle."""
     def reword(leaf):
         if not isinstance(leaf, bytes) or isinstance(leaf, Verbatim):
             return leaf
@@ -299,7 +288,7 @@ def in_old_words(reply):
 
 def comparable(name, ours, theirs):
     """Returns both replies to the command with this upper-case name, without the known differences."""
-    theirs = in_old_words(theirs)
+    ours = in_its_words(ours)
     for names, convert in rules("reply"):
         if re.fullmatch(names, name):
             ours, theirs = convert(ours), convert(theirs)

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Random scripts (generate_scripts.py) on this node and on redis-server 7.0: replies and data must be the same.
+"""Random scripts (generate_scripts.py) on this node and on redis-server: replies and data must be the same.
 
 usage: scripts.py OURS_HOST THEIRS_PORT [--scripts N] [--seed S] [--protocol 2|3] [--differences N]"""
 import random

@@ -6,7 +6,7 @@ import shutil
 import threading
 
 from tests.lib.cluster import SLOTS, STOCK_IP, end_with, expect, key_slot, within
-from tests.lib.resp import Client, Error
+from tests.lib.resp import Client
 from tests.lib.seed import default_seed
 from tests.lib.stock import Stock
 
@@ -104,9 +104,6 @@ def main():
         check_atomic(node)
         check_acl(node)
         check_migration(node, Client("10.77.0.2"))
-        node.call("CONFIG", "SET", "redis-compatibility", "7.0")
-        expect("level 7.0", node.call("SORT", "{t}l", "BY", "w*"), Error(b"ERR BY option of SORT denied in Cluster mode."))
-        expect("a valid pattern at level 7.0", len(node.call(*SORT)), 3)
 
 
 if __name__ == "__main__":

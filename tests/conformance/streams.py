@@ -1,6 +1,6 @@
 """Compares the stream commands of Redis 8.2 to 8.8 with Redis 8.8, and checks that their state survives every transfer.
 
-Node 1 runs at level 7.4 with an AOF. Node 2 runs at level 7.0, as a replica first of node 1 and then of Redis.
+Node 1 has an AOF. Node 2 is a replica first of node 1 and then of Redis.
 usage: streams.py [COMMANDS [SEED]], in a lab of two nodes with Redis 8.8 as redis-server, and Valkey 9.1."""
 import pathlib
 import random
@@ -213,7 +213,7 @@ def check_empty_node(node, redis):
 
 
 def check_blocked_reader(node, replica):
-    """At level 7.4 a reader creates its consumer before it blocks, also on a replica at level 7.0."""
+    """A reader creates its consumer before it blocks, also on a replica."""
     node.call("XGROUP", "CREATE", "idle", "g", "$", "MKSTREAM")
     reader = Client(aof_node.HOST)
     reader.send("XREADGROUP", "GROUP", "g", "waiting", "BLOCK", 0, "STREAMS", "idle", ">")
@@ -250,8 +250,7 @@ def main():
     generator, node, replica = Generator(seed), aof_node.connect(), Client("10.77.0.2")
     with Stock(*REDIS) as stock:
         redis = stock.client
-        expect("level", node.call("CONFIG", "SET", "redis-compatibility", "7.4"), b"OK")
-        expect("level", replica.call("CONFIG", "SET", "redis-compatibility", "7.0", "stream-idmp-maxsize", 2), b"OK")
+        expect("CONFIG SET", replica.call("CONFIG", "SET", "stream-idmp-maxsize", 2), b"OK")
         for server in node, redis:
             server.call("CONFIG", "SET", "stream-node-max-entries", 6, "repl-diskless-sync-delay", 0)
             for key in KEYS:

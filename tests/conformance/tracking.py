@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Compares client-side caching with redis-server 7.0.
+"""Compares client-side caching with redis-server.
 
 Clients in each CLIENT TRACKING mode cache what they read, and the same random commands run on both servers. After each
 batch the clients must have received the same invalidations and hold the same keys, none of them stale. Redis may also

@@ -1,10 +1,10 @@
 #!/usr/bin/env python3
-"""Applies the same random ACL rules on slotwire and redis-server 7.0 and compares the permissions.
+"""Applies the same random ACL rules on slotwire and redis-server and compares the permissions.
 
 usage: users.py OURS_HOST THEIRS_PORT [--rounds N] [--seed S]
 
-Each round changes one user. ACL GETUSER must then match, except that at level 7.0 the command rules need only be
-equivalent, because the servers have different command sets. ACL DRYRUN must agree for every command, clients of all
+Each round changes one user. ACL GETUSER must then match, except that Redis 7.0's command rules need only be
+equivalent, because it derives them from its own command set. ACL DRYRUN must agree for every command, clients of all
 users must get equal replies (also inside MULTI and scripts), and ACL LOG must have the same entries."""
 import argparse
 import random
@@ -125,12 +125,12 @@ class Test:
             assert ours == theirs, (name, ours, theirs)
             return
         ours, theirs = fields(ours), fields(theirs)
-        if oracle.differs("acl:sanitize-payload") and not any(b"sanitize" in flag for flag in ours[b"flags"]):
-            theirs[b"flags"].remove(b"sanitize-payload")
+        if oracle.differs("acl:sanitize-payload") and not any(b"sanitize" in flag for flag in theirs[b"flags"]):
+            ours[b"flags"].remove(b"sanitize-payload")
         pairs = [(ours, theirs)] + [(fields(a), fields(b)) for a, b in zip(ours[b"selectors"], theirs[b"selectors"])]
         assert len(ours.pop(b"selectors")) == len(theirs.pop(b"selectors"))
         for a, b in pairs:
-            if oracle.level() < oracle.V7_4:
+            if oracle.differs("acl:commands"):
                 a, b = ({k: v for k, v in one.items() if k != b"commands"} for one in (a, b))
             if a != b:
                 sys.exit(f"the rules of {name}\n  here:  {a}\n  redis: {b}")
@@ -149,7 +149,7 @@ class Test:
     def check_commands(self, name):
         commands = [("ACL", "DRYRUN", name, *self.a_command(command)) for command in self.arity]
         ours, theirs = (client.pipeline(commands) for client in self.admin.clients)
-        for words, a, b in zip(commands, ours, oracle.in_old_words(theirs)):
+        for words, a, b in zip(commands, oracle.in_its_words(ours), theirs):
             if a != b and not self.is_malformed(words[3:]):
                 rules = self.admin.both("ACL", "LIST")
                 sys.exit(f"{words}\n  here:  {a}\n  redis: {b}\n{rules}")

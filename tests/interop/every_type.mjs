@@ -58,7 +58,7 @@ const typesOfIoredis = (redis, k) => [
   ["sorting, keys", async () => {
     await redis.rpush(k("n"), 3, 1, 2);
     assert.deepEqual(await redis.sort(k("n"), "DESC"), ["3", "2", "1"]);
-    assert.equal(await redis.object("ENCODING", k("n")), "quicklist");
+    assert.equal(await redis.object("ENCODING", k("n")), "listpack");
   }],
 ];
 

@@ -124,17 +124,6 @@ def entries_of(reply):
     return reply["s"][0] if isinstance(reply, dict) else reply[0][1]
 
 
-def check_cache_refused():
-    """redis-py enables its cache only for servers that report Redis 7.4 or later."""
-    try:
-        with connect(protocol=3, cache_config=CacheConfig()) as cached:
-            cached.get("v")
-    except redis.ConnectionError as error:
-        assert "supported by Redis 7.4 or later" in str(error), error
-        return
-    sys.exit("redis-py keeps a cache at level 7.0: docs/guide/caching.md says that it refuses")
-
-
 def check_cache(writer):
     """Repeated reads must not reach the node, and every kind of change must reach the cache."""
     def gets():
@@ -165,8 +154,5 @@ for version in 2, 3:
             check(shared)
             print("ok   %s in RESP%d" % (check.__name__[6:].replace("_", " "), version), flush=True)
 with connect() as shared:
-    shared.config_set("redis-compatibility", "7.0")
-    check_cache_refused()
-    shared.config_set("redis-compatibility", "7.4")
     check_cache(shared)
 print("ok   client-side cache")

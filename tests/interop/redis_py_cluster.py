@@ -24,8 +24,6 @@ with RedisCluster(HOST, PORT, protocol=3, decode_responses=True, **tls.redis_py(
         assert pipe.execute() == [reply for key in KEYS for reply in (True, key)]
     assert all(cluster.get_redis_connection(node).ping() for node in cluster.get_primaries())
 
-    cluster.config_set("redis-compatibility", "7.4", target_nodes=RedisCluster.ALL_NODES)
-
     def gets():
         return sum(cluster.get_redis_connection(node).info("commandstats")["cmdstat_get"]["calls"]
                    for node in cluster.get_primaries())

@@ -56,7 +56,7 @@ static void member_start(struct member *m, bool has_aof)
     directives_draw(&t, &rng);
     text_printf(&t,
                 "nic kernel\nbind 0.0.0.0\nprotected-mode no\nenable-debug-command yes\n"
-                "redis-compatibility 7.4\nmaxclients 20\ndatabases 3\nsave \"\"\n"
+                "maxclients 20\ndatabases 3\nsave \"\"\n"
                 "repl-diskless-sync-delay 0\nauto-aof-rewrite-percentage 0\nscrub-interval 0\n"
                 "empty-primary-restart serve\nlcores %d\nappendonly %s\n",
                 below(3) == 0 ? 2 : 1, has_aof ? "yes" : "no");

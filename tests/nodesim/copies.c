@@ -173,8 +173,7 @@ static void aof_check(const struct server *n)
                                        "0.0.0.0",  "--protected-mode",
                                        "no",       "--appendonly",
                                        "yes",      "--enable-debug-command",
-                                       "yes",      "--redis-compatibility",
-                                       "7.4",      "--maxclients",
+                                       "yes",      "--maxclients",
                                        "10",       "--databases",
                                        "3",        NULL};
     struct client c = {0};

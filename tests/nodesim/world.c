@@ -50,7 +50,7 @@ static void node_configure(struct server *n, struct rng *rng)
     bool few_databases = rng_below(rng, 2) && index > 0;
     text_printf(&t,
                 "nic kernel\nbind 0.0.0.0\nprotected-mode no\nenable-debug-command yes\n"
-                "redis-compatibility 7.4\nmaxclients 200\nlcores %u\nshutdown-timeout 2\n"
+                "maxclients 200\nlcores %u\nshutdown-timeout 2\n"
                 "repl-diskless-sync-delay 0\nrepl-timeout 6\nrepl-ping-replica-period 2\n",
                 has(lcores) ? lcores : 1);
     if (is_clustered())

@@ -1,35 +1,23 @@
-/* What scripts see of later Redis versions and of Valkey, at both levels of redis-compatibility. */
+/* What scripts see of later Redis versions and of Valkey. */
 #include "one_client.h"
 #include "test_log.h"
 
 #define EVAL(code, want) SAYS("EVAL \"" code "\" 0", want)
-#define SET_LEVEL(level) test_node_config(node, "redis-compatibility", level)
 #define TRUE ":1\r\n"
 
-/* Both tables have the version of the current level: in scripts, in functions and in libraries that
- * are loading. */
-static void assert_version(const char *version, const char *number)
+/* Both tables have the version: in scripts, in functions and in libraries that are loading. */
+static void both_tables_have_the_version(void **state)
 {
-    char want[128];
-    snprintf(want, sizeof(want), "*2\r\n$%zu\r\n%s\r\n:%s\r\n", strlen(version), version, number);
+    static const char want[] = "*2\r\n$5\r\n7.4.7\r\n:459783\r\n";
+    SAYS("FUNCTION LOAD \"#!lua name=a\\nredis.register_function('running', function() "
+         "return {server.REDIS_VERSION, redis.REDIS_VERSION_NUM} end)\"",
+         ONE("a"));
     EVAL("return {redis.REDIS_VERSION, server.REDIS_VERSION_NUM}", want);
     SAYS("FCALL running 0", want);
     SAYS("FUNCTION LOAD REPLACE \"#!lua name=b\\nlocal v = {server.REDIS_VERSION, "
          "redis.REDIS_VERSION_NUM} server.register_function('loaded', function() return v end)\"",
          ONE("b"));
     SAYS("FCALL loaded 0", want);
-}
-
-static void version_follows_the_level(void **state)
-{
-    SAYS("FUNCTION LOAD \"#!lua name=a\\nredis.register_function('running', function() "
-         "return {server.REDIS_VERSION, redis.REDIS_VERSION_NUM} end)\"",
-         ONE("a"));
-    assert_version("7.0.15", "458767");
-    SET_LEVEL("7.4");
-    assert_version("7.4.7", "459783");
-    SET_LEVEL("7.0");
-    assert_version("7.0.15", "458767");
 }
 
 static void only_server_has_valkeys_constants(void **state)
@@ -59,8 +47,6 @@ static void os_has_only_a_clock(void **state)
 static void time_is_frozen_for_one_run(void **state)
 {
     char first[64];
-    EVAL(TIME_ADVANCES, TRUE);
-    SET_LEVEL("7.4");
     TEST_SEND(client, "EVAL \"return redis.call('TIME')\" 0\r\n");
     snprintf(first, sizeof(first), "%s", test_replies(client, NULL));
     EVAL(TIME_ADVANCES, NIL);
@@ -73,9 +59,6 @@ static void blocking_commands_return_immediately(void **state)
 {
     static const char forbidden[] = "-ERR This Redis command is not allowed from script\r\n";
     struct test_log *log = test_log_new(node);
-    EVAL("return redis.pcall('BLPOP', 'l', 0)", forbidden);
-    EVAL("return redis.pcall('WAIT', 1, 0)", forbidden);
-    SET_LEVEL("7.4");
     EVAL("return redis.pcall('BLPOP', 'l', 0)", NIL);
     EVAL("return redis.pcall('WAIT', 1, 0)", ":0\r\n");
     EVAL("return redis.pcall('WAITAOF', 0, 1, 0)", "*2\r\n:0\r\n:0\r\n");
@@ -97,20 +80,17 @@ static void blocking_commands_are_rolled_back(void **state)
     "redis.call('BLMOVE', KEYS[1], KEYS[3], 'LEFT', 'LEFT', 0) redis.call('GET', ARGV[1]) " \
     "return {redis.call('LLEN', KEYS[1]), redis.call('ZCARD', KEYS[2]), "                   \
     "redis.call('LLEN', KEYS[3])}\" 4 l z moved s "
-    SET_LEVEL("7.4");
     SAYS("RPUSH l a b c d e f", ":6\r\n");
     SAYS("ZADD z 1 a 2 b 3 c", ":3\r\n");
     SAYS(POPS "s", "*3\r\n:4\r\n:2\r\n:1\r\n");
     SAYS(POPS "undeclared", "*3\r\n:2\r\n:1\r\n:2\r\n");
 }
 
-static void numbers_are_passed_by_level(void **state)
+static void numbers_are_passed_in_shortest_form(void **state)
 {
 #define NUMBERS                                                                   \
     "local z = 0 redis.call('DEL', 'l') redis.call('RPUSH', 'l', 0.1, 2^62, -z) " \
     "return table.concat(redis.call('LRANGE', 'l', 0, -1), ' ')"
-    EVAL(NUMBERS, "$45\r\n0.10000000000000001 4.6116860184273879e+18 -0\r\n");
-    SET_LEVEL("7.4");
     EVAL(NUMBERS, "$25\r\n0.1 4611686018427387904 0\r\n");
 }
 
@@ -134,13 +114,13 @@ static void cjson_keeps_empty_arrays_on_request(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(version_follows_the_level, setup, teardown),
+        cmocka_unit_test_setup_teardown(both_tables_have_the_version, setup, teardown),
         cmocka_unit_test_setup_teardown(only_server_has_valkeys_constants, setup, teardown),
         cmocka_unit_test_setup_teardown(os_has_only_a_clock, setup, teardown),
         cmocka_unit_test_setup_teardown(time_is_frozen_for_one_run, setup, teardown),
         cmocka_unit_test_setup_teardown(blocking_commands_return_immediately, setup, teardown),
         cmocka_unit_test_setup_teardown(blocking_commands_are_rolled_back, setup, teardown),
-        cmocka_unit_test_setup_teardown(numbers_are_passed_by_level, setup, teardown),
+        cmocka_unit_test_setup_teardown(numbers_are_passed_in_shortest_form, setup, teardown),
         cmocka_unit_test_setup_teardown(cjson_keeps_empty_arrays_on_request, setup, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -71,7 +71,6 @@ static void setup(unsigned lcores)
     node = test_node_new(lcores);
     client = test_connect(node, 0);
     test_node_config(node, "enable-debug-command", "yes");
-    test_node_config(node, "redis-compatibility", "7.4"); /* scripts may call BLPOP */
     test_node_config(node, "rdbcompression", "no");
     rng_seed(&source.rng, test_seed() + lcores);
     source.now_ms = test_worker(node, 0)->now_ms;

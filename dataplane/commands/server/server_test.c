@@ -440,11 +440,9 @@ static void test_renamed_commands(void **state)
 /* EXEC encodes the reply each time. */
 static void test_kept_command_table_is_current(void **state)
 {
-    for (unsigned i = 0; i < 8; i++) {
+    for (unsigned i = 0; i < 4; i++) {
         const char *command = i & 1 ? "COMMAND DOCS\r\n" : "COMMAND\r\n";
         (void)ask(i & 2 ? "HELLO 3\r\nMULTI\r\n" : "HELLO 2\r\nMULTI\r\n");
-        if (i % 4 == 0)
-            test_node_config(node, "redis-compatibility", i ? "7.0" : "7.4");
         (void)ask(command);
         char *encoded = strdup(ask("EXEC\r\n") + strlen("*1\r\n"));
         assert_true(strcmp(ask(command), encoded) == 0);

@@ -1,5 +1,4 @@
-/* What tests/conformance/streams.py cannot compare with Redis: clocks, memory and the two levels.
- */
+/* What tests/conformance/streams.py cannot compare with Redis: clocks and memory. */
 #include <stdio.h>
 #include "field_expiry.h"
 #include "keyspace.h"
@@ -7,8 +6,6 @@
 #include "one_client.h"
 
 #define FIELD(name, len, value) "$" len "\r\n" name "\r\n:" value "\r\n"
-#define CONSUMER_7_0(idle) \
-    "*1\r\n*6\r\n$4\r\nname\r\n$1\r\nc\r\n" FIELD("pending", "7", "0") FIELD("idle", "4", idle)
 #define CONSUMER(pending, idle, inactive)                                  \
     "*1\r\n*8\r\n$4\r\nname\r\n$1\r\nc\r\n" FIELD("pending", "7", pending) \
         FIELD("idle", "4", idle) FIELD("inactive", "8", inactive)

@@ -125,42 +125,37 @@ static void test_cluster_down(void **state)
               "-CLUSTERDOWN The cluster is down and only accepts read commands\r\n");
 }
 
-/* Checks a part of the error of redis.pcall(arguments) at both compatibility levels. */
-static void script_fails(struct fixture *f, const char *arguments, const char *at_7_0,
-                         const char *at_7_4)
+/* Checks a part of the error of redis.pcall(arguments). */
+static void script_fails(struct fixture *f, const char *arguments, const char *part)
 {
     char request[256];
-    for (unsigned i = 0; i < 2; i++) {
-        test_node_config(f->node, "redis-compatibility", i ? "7.0" : "7.4");
-        snprintf(request, sizeof(request),
-                 "EVAL \"return redis.pcall(%s).err:find('%s') ~= nil\" 0\r\n", arguments,
-                 i ? at_7_0 : at_7_4);
-        test_send(f->client, request, strlen(request));
-        assert_string_equal(test_replies(f->client, NULL), ":1\r\n");
-    }
+    snprintf(request, sizeof(request),
+             "EVAL \"return redis.pcall(%s).err:find('%s') ~= nil\" 0\r\n", arguments, part);
+    test_send(f->client, request, strlen(request));
+    assert_string_equal(test_replies(f->client, NULL), ":1\r\n");
 }
 
 static void test_script_errors_follow_the_cause(void **state)
 {
     struct fixture *f = *state;
     const char *remote = "non local key", *down = "a command while the cluster is down";
-    script_fails(f, "'GET', 'b'", remote, remote);
-    script_fails(f, "'GET', 'c'", down, "slot not served");
-    script_fails(f, "'MGET', 'a', 'b'", remote, "the same slot");
+    script_fails(f, "'GET', 'b'", remote);
+    script_fails(f, "'GET', 'c'", "slot not served");
+    script_fails(f, "'MGET', 'a', 'b'", "the same slot");
     TEST_SAYS(f->client, "SET a 1\r\n", "+OK\r\n");
     moves(f, SLOT_A, CLUSTER_VIEW_SELF | CLUSTER_VIEW_MIGRATING, THIRD);
-    script_fails(f, "'MGET', 'a', '{a}1'", remote, "rehashing");
+    script_fails(f, "'MGET', 'a', '{a}1'", "rehashing");
     f->view->ok = false;
-    script_fails(f, "'GET', 'a'", down, down);
+    script_fails(f, "'GET', 'a'", down);
     test_node_config(f->node, "cluster-allow-reads-when-down", "yes");
-    script_fails(f, "'SET', 'a', 1", down, "down and readonly");
+    script_fails(f, "'SET', 'a', 1", "down and readonly");
     f->view->ok = true;
     atomic_store(&f->shared.site_read_only, true);
-    script_fails(f, "'GET', 'a'", "^TRYAGAIN The standby", "^TRYAGAIN The standby");
+    script_fails(f, "'GET', 'a'", "^TRYAGAIN The standby");
     name_node(f->view, OTHER, "standby-2.example:6379");
-    script_fails(f, "'GET', 'b'", remote, remote);
+    script_fails(f, "'GET', 'b'", remote);
     test_node_config(f->node, "site-standby-clients", "redirect");
-    script_fails(f, "'GET', 'a'", remote, remote);
+    script_fails(f, "'GET', 'a'", remote);
 }
 
 static void test_a_dead_control_plane_is_a_cluster_down(void **state)

@@ -371,13 +371,12 @@ static void test_time_slices_keep_the_order(void **state)
     };
     struct fixture *f = *state;
     char commands[256];
-    for (unsigned i = 0; i < 2 * count_of(interruptions); i++) {
-        test_node_config(f->node, "redis-compatibility", i % 2 ? "7.0" : "7.4");
+    for (unsigned i = 0; i < count_of(interruptions); i++) {
         TEST_SAYS(f->c[0], "BLPOP b d 0\r\n", "");
         TEST_SAYS(f->c[1], "BLPOP c d 0\r\n", "");
         TEST_SAYS(f->c[2], "BLPOP a b c 0\r\n", "");
         snprintf(commands, sizeof(commands), "RPUSH a 0\r\n%sRPUSH b 1\r\nRPUSH c 2 3\r\n",
-                 interruptions[i / 2]);
+                 interruptions[i]);
         transact(f, commands);
         expect(f->c[0], "*2\r\n$1\r\nb\r\n$1\r\n1\r\n");
         expect(f->c[1], "*2\r\n$1\r\nc\r\n$1\r\n2\r\n");
@@ -386,7 +385,7 @@ static void test_time_slices_keep_the_order(void **state)
         TEST_SAYS(f->c[0], "BLPOP b d 0\r\n", "");
         TEST_SAYS(f->c[1], "BLPOP a b c 0\r\n", "");
         snprintf(commands, sizeof(commands), "RPUSH a 0\r\n%sRPUSH b 1\r\nRPUSH c 2\r\n",
-                 interruptions[i / 2]);
+                 interruptions[i]);
         transact(f, commands);
         expect(f->c[0], "*2\r\n$1\r\nb\r\n$1\r\n1\r\n");
         expect(f->c[1], "*2\r\n$1\r\nc\r\n$1\r\n2\r\n");
@@ -397,7 +396,6 @@ static void test_time_slices_keep_the_order(void **state)
 static void test_long_script_keeps_the_order(void **state)
 {
     struct fixture *f = *state;
-    test_node_config(f->node, "redis-compatibility", "7.4");
     TEST_SAYS(f->c[0], "BLPOP b d 0\r\n", "");
     TEST_SAYS(f->c[1], "BLPOP a b c 0\r\n", "");
     TEST_SAYS(f->writer,
@@ -426,7 +424,6 @@ static void transact_concurrently(struct fixture *f, const char *last, const cha
 static void test_concurrent_write_gives_no_priority(void **state)
 {
     struct fixture *f = *state;
-    test_node_config(f->node, "redis-compatibility", "7.4");
     TEST_SAYS(f->c[0], "BLPOP b d 0\r\n", "");
     TEST_SAYS(f->c[1], "BLPOP b z 0\r\n", "");
     transact_concurrently(f, "RPUSH b 1\r\n", "RPUSH z 2\r\n");
@@ -667,7 +664,6 @@ static void test_long_queue_of_consumers(void **state)
     static const char groups[] = "aaaabaaaaaabaaaa";
     struct fixture *f = *state;
     struct test_client *c[sizeof(groups) - 1];
-    test_node_config(f->node, "redis-compatibility", "7.4");
     TEST_SAYS(f->writer, "XGROUP CREATE s a 0 MKSTREAM\r\nXGROUP CREATE s b 0\r\n",
               "+OK\r\n+OK\r\n");
     for (unsigned i = 0; i < count_of(c); i++) {
@@ -688,7 +684,6 @@ static void test_long_queue_of_consumers(void **state)
                            "c15\r\n$7\r\npending\r\n:0\r\n$4\r\nidle\r\n:0\r\n"));
     expect_blocked(f, 11);
     TEST_SAYS(f->writer, "XGROUP DESTROY s a\r\n", ":1\r\n");
-    test_node_config(f->node, "redis-compatibility", "7.0");
     expect_blocked(f, 0);
 }
 

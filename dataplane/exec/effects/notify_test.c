@@ -242,7 +242,6 @@ static const char *woken_read_events(const char *entries)
 static void long_woken_command_counts_once(void **state)
 {
     test_node_config(node, "notify-keyspace-events", "Em");
-    test_node_config(node, "redis-compatibility", "7.4");
     char *of_short_read = strdup(woken_read_events("1"));
     assert_non_null(strstr(of_short_read, "keymiss none"));
     assert_string_equal(woken_read_events("2000"), of_short_read);

@@ -50,7 +50,6 @@ static void node_start(unsigned lcores)
 {
     node = test_node_new(lcores);
     test_node_config(node, "enable-debug-command", "yes");
-    test_node_config(node, "redis-compatibility", "7.4");
     for (unsigned i = 0; i < CLIENTS; i++)
         clients[i] = test_connect(node, i % lcores);
 }

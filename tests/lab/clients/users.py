@@ -32,7 +32,7 @@ def in_the_configuration(node):
     expect("the users after a restart", node.call("ACL", "LIST"), users)
     ok(as_ann(node), "SET", "a1", "v")
     expect("a read-only key", as_ann(node).call("SET", "b1", "v"),
-           b"NOPERM this user has no permissions to access one of the keys used as arguments")
+           b"NOPERM No permissions to access a key")
     expect("DELUSER", node.call("ACL", "DELUSER", "nobody", "ann"), 1)
     ok(node, "ACL", "SETUSER", "default", "nopass", "+@all")
 

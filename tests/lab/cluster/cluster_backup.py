@@ -187,7 +187,7 @@ def encodings():
             ("list-max-listpack-size", -2, 1, [("RPUSH", "{a}list", *range(1000))] * 60),
             ("stream-node-max-entries", 100, 1, [("XADD", "{a}stream", "*", "f" * 100, "v" * 20)] * 6000),
             ("zset-max-listpack-entries", 200, 0, [("ZADD", "{a}%d" % n, *range(400)) for n in range(150)]),
-            ("redis-compatibility", "7.4", "7.0", [("SADD", "{a}%d" % n, *("m%d" % i for i in range(500))) for n in range(250)])):
+            ("set-max-listpack-entries", 500, 0, [("SADD", "{a}%d" % n, *("m%d" % i for i in range(500))) for n in range(250)])):
         path = "/" + directive
         ok(node, "FLUSHALL", "SYNC")
         ok(node, "CONFIG", "SET", "maxmemory", 0, directive, compact)

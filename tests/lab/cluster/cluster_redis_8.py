@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """A cluster with Redis 8.8, whose bus extension 4 is a secret where Valkey's is a client address. slotwire nodes
-exchange Valkey's extensions among themselves, but not with Redis. Also: failover on SIGTERM, and the replies that
-depend on redis-compatibility."""
+exchange Valkey's extensions among themselves, but not with Redis. Also: failover on SIGTERM, and some cluster
+replies that Redis 7.0 does not have."""
 import os
 import signal
 import tempfile
@@ -45,12 +45,10 @@ def announcements(primary, others, redis):
         expect("Redis's log", [line for line in log if "unknown extension" in line], [])
 
 
-def levels(node, redis):
+def later_replies(node, redis):
     """The node takes over while its primary is down, which therefore remains a primary without slots."""
     expect("TAKEOVER", node.call("CLUSTER", "FAILOVER", "TAKEOVER"), b"OK")
-    expect("CLUSTER SHARDS at 7.0", shard_sizes(node), [1, 1, 2])
-    node.call("CONFIG", "SET", "redis-compatibility", "7.4")
-    within(30, "CLUSTER SHARDS at 7.4", lambda: shard_sizes(node) == shard_sizes(redis) == [1, 3])
+    within(30, "CLUSTER SHARDS", lambda: shard_sizes(node) == shard_sizes(redis) == [1, 3])
     for words in (("CLUSTER", "MEET", redis.host, "x"), ("CLUSTER", "MEET", redis.host, 1, "x")):
         expect(" ".join(map(str, words)), node.call(*words), redis.call(*words))
     expect("COPY", node.call("COPY", "b", "b", "DB", 1), redis.call("COPY", "a", "a", "DB", 1))
@@ -99,7 +97,7 @@ def main():
             await_link(bystander)
             for node in (primary, successor):
                 node.kill()
-            levels(bystander, redis)
+            later_replies(bystander, redis)
             for node in (primary, successor):
                 node.start()  # the lab expects all its nodes at the end
         finally:

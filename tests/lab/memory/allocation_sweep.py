@@ -51,8 +51,8 @@ CASES = {
         ("SADD s 1", "SADD s 2 70000 WIDE"), ("SADD s WIDE; SADD t 1", "SMOVE t s 1; SUNIONSTORE u s t; SINTERCARD 2 s u"),
         ("SADD s 1 2; SADD t 3", "SMOVE s t 1; SDIFF s t"), ("SADD s MANY", "~SPOP s 15; SRANDMEMBER s 3; SSCAN s 0"),
         ("SADD s 1 2 3; SADD t 1 2; SADD u 1", "SINTER s t u; SDIFF s u t"),
-        ("CONFIG SET redis-compatibility 7.4; SADD s 1; SADD t 2 1 a", "SADD s 2 b; SINTERSTORE i s t; SADD t WIDE"),
-        ("CONFIG SET redis-compatibility 7.0; SADD s CROWD; SADD t 1 2 a",
+        ("SADD s 1; SADD t 2 1 a", "SADD s 2 b; SINTERSTORE i s t; SADD t WIDE"),
+        ("CONFIG SET set-max-listpack-entries 0; SADD s CROWD; SADD t 1 2 a",
          "SINTERSTORE i s t; SDIFFSTORE d t s; SREM s 1; SMISMEMBER s MANY")],
     "zsets": [
         ("ZADD z 9 a", "ZADD z SCORED; ZINCRBY z 1 a; ZRANGE z 0 -1 WITHSCORES"),

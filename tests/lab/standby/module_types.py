@@ -131,8 +131,7 @@ def observers():
 
 
 def permissions():
-    """Older versions must be able to load the printed form of rules that do not name the new categories."""
-    node = single("redis-compatibility 7.0")
+    node = single()
     for rules, allowed in (("-@all +@json", [Json]), ("+@all -@json", [Bloom]), ("-@all +@bloom", [Bloom]),
                            ("-@all +@read", []), ("-@all +@write", KINDS), ("+@all -@write", []), ("-@all +@hash", []),
                            ("-@all +@read +@write -@dangerous", KINDS)):
