@@ -42,6 +42,8 @@ line "No such file or directory" "include missing.conf"
 line "includes are nested too deeply" "include a.conf"
 line "port 0 needs a tls-port or a unixsocket" "port 0"
 line "at line 2" "daemonize maybe"
+line "then set 7.4 or delete the directive" "redis-compatibility 7.0"
+refused "then set 7.4 or delete the directive" --redis-compatibility 7.0
 
 # What shows only when the whole is put together names the line that is wrong.
 placed() {

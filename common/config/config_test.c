@@ -108,6 +108,10 @@ static void test_refusals_are_worded_as_redis_does(void **state)
     expect_refused("loglevel", "loud",
                    "argument(s) must be one of the following: debug, verbose, notice, warning, "
                    "nothing");
+    expect_refused("redis-compatibility", "8", "argument(s) must be one of the following: 7.4");
+    expect_refused("redis-compatibility", "7.0",
+                   "level 7.0 was removed after slotwire 0.6.0; check that your clients accept the "
+                   "replies of Redis 7.4, then set 7.4 or delete the directive");
     expect_refused("maxmemory-policy", "x",
                    "argument(s) must be one of the following: volatile-lru, volatile-lfu, "
                    "volatile-random, volatile-ttl, allkeys-lru, allkeys-lfu, allkeys-random, "

@@ -60,23 +60,26 @@ static void expect_print(const char *words, const char *want)
 
 static void test_print(void **state)
 {
-    expect_print("", "off resetchannels -@all");
-    expect_print("on nopass ~* &* +@all", "on nopass ~* &* +@all");
-    expect_print("on >p >p +get", "on #" HASH_OF_P " resetchannels -@all +get");
-    expect_print("on #" HASH_OF_P " <p", "on resetchannels -@all");
-    expect_print(">p nopass", "off nopass resetchannels -@all");
-    expect_print("nopass >p", "off #" HASH_OF_P " resetchannels -@all");
-    expect_print("%R~a* %w~a* %RW~b %W~c &n* &n*", "off ~a* ~b %W~c resetchannels &n* -@all");
-    expect_print("+@all -config +config|get +select|0 -select +select|0 +select|1",
-                 "off resetchannels +@all -@connection +select|0 +select|1 -config +config|get");
-    expect_print("+@string -set", "off resetchannels -@all +@read");
+    expect_print("", "off sanitize-payload resetchannels -@all");
+    expect_print("on nopass ~* &* +@all", "on nopass sanitize-payload ~* &* +@all");
+    expect_print("on >p >p +get", "on sanitize-payload #" HASH_OF_P " resetchannels -@all +get");
+    expect_print("on #" HASH_OF_P " <p", "on sanitize-payload resetchannels -@all");
+    expect_print(">p nopass", "off nopass sanitize-payload resetchannels -@all");
+    expect_print("nopass >p", "off sanitize-payload #" HASH_OF_P " resetchannels -@all");
+    expect_print("%R~a* %w~a* %RW~b %W~c &n* &n*",
+                 "off sanitize-payload ~a* ~b %W~c resetchannels &n* -@all");
+    expect_print(
+        "+@all -config +config|get +select|0 -select +select|0 +select|1",
+        "off sanitize-payload resetchannels +@all -config +config|get -select +select|0 +select|1");
+    expect_print("+@string -set", "off sanitize-payload resetchannels -@all +@string -set");
     expect_print("~a (+get ~b) (%R~c &d +@all)",
-                 "off ~a resetchannels -@all (~b resetchannels -@all +get) "
+                 "off sanitize-payload ~a resetchannels -@all (~b resetchannels -@all +get) "
                  "(%R~c resetchannels &d +@all)");
     expect_print("on nopass ~* &* +@all (+get) reset", "off sanitize-payload resetchannels -@all");
     expect_print("skip-sanitize-payload (+get) clearselectors",
                  "off skip-sanitize-payload resetchannels -@all");
-    expect_print("allkeys allchannels allcommands resetkeys nocommands", "off &* -@all");
+    expect_print("allkeys allchannels allcommands resetkeys nocommands",
+                 "off sanitize-payload &* -@all");
 }
 
 static void test_open_channels(void **state)
@@ -84,9 +87,9 @@ static void test_open_channels(void **state)
     struct rules_place place;
     struct rules *rules = rules_edit(NULL, true);
     assert_int_equal(set(rules, "", &place), RULES_OK);
-    expect_text(rules, "off &* -@all");
+    expect_text(rules, "off sanitize-payload &* -@all");
     assert_int_equal(set(rules, "resetchannels (+get)", &place), RULES_OK);
-    expect_text(rules, "off resetchannels -@all (&* -@all +get)");
+    expect_text(rules, "off sanitize-payload resetchannels -@all (&* -@all +get)");
     assert_int_equal(set(rules, "reset", &place), RULES_OK);
     expect_text(rules, "off sanitize-payload &* -@all");
     rules_free(rules);

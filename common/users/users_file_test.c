@@ -20,9 +20,10 @@ static void expect_users(const char *want)
 
 static void test_load(void **state)
 {
-    static const char first[] = "user ann on resetchannels -@all +get (~b resetchannels -@all)\n"
-                                "user bob off resetchannels -@all\n"
-                                "user default on nopass ~* &* +@all\n";
+    static const char first[] =
+        "user ann on sanitize-payload resetchannels -@all +get (~b resetchannels -@all)\n"
+        "user bob off sanitize-payload resetchannels -@all\n"
+        "user default on nopass sanitize-payload ~* &* +@all\n";
     char err[USERS_ERROR_SIZE];
     assert_true(load("user bob\r\n\n  user\tann on +get (~b )", "", err));
     expect_users(first);
@@ -32,6 +33,11 @@ static void test_load(void **state)
         users_file_read(slice_from("\xff\xfeu\0s\0", 6), "f", false, &(struct users_file){0}, err));
     assert_string_equal(err, "f:1: the line contains a zero byte: is the file in UTF-16?");
     assert_true(load(first, "", err));
+    expect_users(first);
+    /* As Redis 7.0 and slotwire 0.6.0 save them. */
+    assert_true(load("user ann on resetchannels -@all +get (~b resetchannels -@all)\n"
+                     "user bob off resetchannels -@all\nuser default on nopass ~* &* +@all\n",
+                     "", err));
     expect_users(first);
     /* A user that is in both files keeps its identity. */
     uint32_t row = users_row_index(users_get(), users_find(users_get(), slice_str("ann")));

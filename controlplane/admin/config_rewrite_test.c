@@ -131,6 +131,8 @@ static void test_changes_take_their_place(void **state)
     expect_rewritten("maxmemory 1\n", "maxmemory 3kb", "maxmemory 3kb\n");
     expect_rewritten("maxmemory 1\n", "", "maxmemory 0\n");
     expect_rewritten("port 1\nhz 5\nport 2\n", "port 2\nhz 5", "port 2\nhz 5\n");
+    /* 0.6.0 has another default, so the line must survive for a downgrade. */
+    expect_rewritten("redis-compatibility 7.4\n", "", "redis-compatibility 7.4\n");
     expect_rewritten("unixsocketperm 700", "unixsocketperm 770", "unixsocketperm 770\n");
 }
 

@@ -317,16 +317,18 @@ def test_unquoted_scalars(default):
         return helm("template", "shop", CHART, "--show-only", "templates/config.yaml", values=f"directives: {{{directives}}}")
 
     done = render("""user: [[app, on, nopass, "~app:*", +@read], [old, off]], tls-auth-clients-user: off, appendfsync: no,
-                     activedefrag: on, redis-compatibility: 7.0, unixsocketperm: 770, maxclients: 1000000,
+                     activedefrag: on, redis-compatibility: 7.4, unixsocketperm: 770, maxclients: 1000000,
                      repl-spill-limit: 1e15, bf-error-rate: 0.001, latency-tracking-info-percentiles: [50, 99.9]""")
     expect("helm template: " + done.stderr, done.returncode, 0)
     release = copy.copy(default)
     release.files = yaml.safe_load(done.stdout)["data"]
     expected = {'user app on nopass "~app:*" "+@read"', "user old off", "tls-auth-clients-user off", "appendfsync no",
-                "activedefrag yes", "redis-compatibility 7.0", "unixsocketperm 770", "maxclients 1000000",
+                "activedefrag yes", "redis-compatibility 7.4", "unixsocketperm 770", "maxclients 1000000",
                 "repl-spill-limit 1000000000000000", "bf-error-rate 0.001", "latency-tracking-info-percentiles 50 99.9"}
     expect("the missing lines", expected - {*release.files["directives.conf"].splitlines()}, set())
     release.test_config()
+    # The node names the upgrade step only for this spelling, which YAML turns into 7.
+    expect("the removed level", "redis-compatibility 7.0" in render("redis-compatibility: 7.0").stdout, True)
 
     table = (ROOT / "docs/reference/directives.md").read_text()
     reserved = re.search(r"\$reserved := list (.*?)}}", (CHART / "templates/_directives.tpl").read_text(), re.S)[1]

@@ -14,7 +14,7 @@ TLS = tls.redis_py()
 admin = redis.Redis(HOST, PORT, decode_responses=True, **TLS)
 assert admin.acl_setuser("app", enabled=True, passwords=["+secret"], keys=["app:*"], categories=["+@all", "-@dangerous"])
 rules = admin.acl_getuser("app")
-assert rules["flags"] == ["on"] and rules["keys"], rules
+assert rules["flags"] == ["on", "sanitize-payload"] and rules["keys"], rules
 assert "dangerous" in admin.acl_cat() and "flushall" in admin.acl_cat("dangerous")
 
 app = redis.Redis(HOST, PORT, username="app", password="secret", decode_responses=True, **TLS)

@@ -64,6 +64,11 @@ def change(primary, tag, modules, step):
         run(primary, tag, database, commands)
 
 
+def scores(reply):
+    """0.6.0 prints 17 digits by default, and later releases the shortest form."""
+    return list(zip(reply[::2], map(float, reply[1::2])))
+
+
 def read(node, tag, modules):
     """Returns the data in a form that does not depend on the version, by database and command."""
     found = {}
@@ -77,6 +82,6 @@ def read(node, tag, modules):
         if modules:
             commands += [("JSON.GET", "@json"), ("BF.CARD", "@bloom"), ("BF.MEXISTS", "@bloom", *members(2 * size))]
         for command, reply in zip(commands, run(node, tag, database, commands)):
-            in_order = {"HGETALL": pairs, "SMEMBERS": sorted}.get(command[0])
+            in_order = {"HGETALL": pairs, "SMEMBERS": sorted, "ZRANGE": scores}.get(command[0])
             found[(database, *command[:2])] = in_order(reply) if in_order else reply
     return found

@@ -1,4 +1,4 @@
-/* The CLUSTER subcommands: texts as Redis 7.0.15 answers them, and what they do. */
+/* The CLUSTER subcommands: texts as Redis answers them, and what they do. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -13,7 +13,7 @@ static const char *id_of(struct test_net *net, unsigned i)
     return cluster_self_id(test_net_node(net, i));
 }
 
-/* Each as redis-server 7.0.15 answers it on a node of its own without slots. */
+/* Each as redis-server answers it on a node of its own without slots. */
 static void refusals_are_worded_as_redis_words_them(void **state)
 {
     static const struct {
@@ -21,9 +21,9 @@ static void refusals_are_worded_as_redis_words_them(void **state)
     } rows[] = {
         {"meet 127.0.0.1", "-ERR wrong number of arguments for 'cluster|meet' command\r\n"},
         {"meet foo 1", "-ERR Invalid node address specified: foo:1\r\n"},
-        {"meet 127.0.0.1 abc", "-ERR Invalid TCP base port specified: abc\r\n"},
+        {"meet 127.0.0.1 abc", "-ERR Invalid base port specified: abc\r\n"},
         {"meet 127.0.0.1 0", "-ERR Invalid node address specified: 127.0.0.1:0\r\n"},
-        {"meet 127.0.0.1 1 xx", "-ERR Invalid TCP bus port specified: xx\r\n"},
+        {"meet 127.0.0.1 1 xx", "-ERR Invalid bus port specified: xx\r\n"},
         {"meet 127.0.0.1 70000", "-ERR Invalid node address specified: 127.0.0.1:70000\r\n"},
         {"addslots", "-ERR wrong number of arguments for 'cluster|addslots' command\r\n"},
         {"addslots x", "-ERR Invalid or out of range slot\r\n"},

@@ -423,42 +423,41 @@ static void assert_keyspace(const char *lines)
     assert_string_equal(info, text);
 }
 
-#define DB(number, keys, expires, more) \
-    "db" number ":keys=" keys ",expires=" expires ",avg_ttl=0" more "\r\n"
+#define DB(number, keys, expires, timed) \
+    "db" number ":keys=" keys ",expires=" expires ",avg_ttl=0,subexpiry=" timed "\r\n"
 
-/* subexpiry counts the hashes with field TTLs. Redis 7.0 has no such field, so it is omitted when
- * the count is 0. */
+/* subexpiry counts the hashes with field TTLs. */
 static void info_counts_hashes_with_ttls(void **state)
 {
     SAYS("mset s 1 t 2", "+OK\r\n");
     SAYS("hset h a 1 b 2", ":2\r\n");
-    assert_keyspace(DB("0", "3", "0", ""));
+    assert_keyspace(DB("0", "3", "0", "0"));
     SAYS("hexpire h 100 FIELDS 2 a b", "*2\r\n:1\r\n:1\r\n");
-    assert_keyspace(DB("0", "3", "0", ",subexpiry=1"));
+    assert_keyspace(DB("0", "3", "0", "1"));
     SAYS("copy h h2", ":1\r\n");
     SAYS("copy h h3", ":1\r\n");
     SAYS("copy h h4 db 1", ":1\r\n");
     SAYS("move h3 1", ":1\r\n");
     SAYS("rename h2 h5", "+OK\r\n");
-    assert_keyspace(DB("0", "4", "0", ",subexpiry=2") DB("1", "2", "0", ",subexpiry=2"));
+    assert_keyspace(DB("0", "4", "0", "2") DB("1", "2", "0", "2"));
     SAYS("hpersist h FIELDS 1 a", "*1\r\n:1\r\n");
     SAYS("hdel h5 a", ":1\r\n");
-    assert_keyspace(DB("0", "4", "0", ",subexpiry=2") DB("1", "2", "0", ",subexpiry=2"));
+    assert_keyspace(DB("0", "4", "0", "2") DB("1", "2", "0", "2"));
     SAYS("hset h b 3", ":0\r\n");
     SAYS("rename s h5", "+OK\r\n"); /* overwrites a hash with field TTLs */
-    assert_keyspace(DB("0", "3", "0", "") DB("1", "2", "0", ",subexpiry=2"));
+    assert_keyspace(DB("0", "3", "0", "0") DB("1", "2", "0", "2"));
     SAYS("swapdb 0 1", "+OK\r\n");
-    assert_keyspace(DB("0", "2", "0", ",subexpiry=2") DB("1", "3", "0", ""));
+    assert_keyspace(DB("0", "2", "0", "2") DB("1", "3", "0", "0"));
     SAYS("del h3", ":1\r\n");
     SAYS("persist h4", ":0\r\n");
     SAYS("set h5 v", "+OK\r\n");
-    assert_keyspace(DB("0", "2", "0", ",subexpiry=1") DB("1", "3", "0", ""));
+    assert_keyspace(DB("0", "2", "0", "1") DB("1", "3", "0", "0"));
     SAYS("flushdb", "+OK\r\n");
     SAYS("hset h a 1", ":1\r\n");
-    assert_keyspace(DB("0", "1", "0", "") DB("1", "3", "0", ""));
+    assert_keyspace(DB("0", "1", "0", "0") DB("1", "3", "0", "0"));
     SAYS("hexpire h 100 FIELDS 1 a", "*1\r\n:1\r\n");
     TEST_SAYS(client, "FLUSHALL\r\nSET s 1\r\n", "+OK\r\n+OK\r\n");
-    assert_keyspace(DB("0", "1", "0", ""));
+    assert_keyspace(DB("0", "1", "0", "0"));
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)

@@ -303,8 +303,7 @@ static void test_many_keys(void **state)
     free(view);
     SAYS("ACL SETUSER u on nopass +@all ~{a}*\r\nAUTH u x", OK OK);
     migrate_many("{a}x", "+NOKEY\r\n");
-    migrate_many("b", "-NOPERM this user has no permissions to access one of the keys used as "
-                      "arguments\r\n");
+    migrate_many("b", "-NOPERM No permissions to access a key\r\n");
 }
 
 int main(void)

@@ -166,7 +166,7 @@ static void test_store(void **state)
     SAYS("SORT s BY nosort STORE d", ":3\r\n");
     SAYS("LRANGE d 0 -1", THREE("a", "b", "c"));
     SAYS("TTL d", ":-1\r\n");
-    SAYS("OBJECT ENCODING d", "$9\r\nquicklist\r\n");
+    SAYS("OBJECT ENCODING d", "$8\r\nlistpack\r\n");
     SAYS("SORT d ALPHA DESC STORE d", ":3\r\n");
     SAYS("LRANGE d 0 -1", THREE("c", "b", "a"));
     SAYS("SORT d ALPHA LIMIT 9 9 STORE d", ":0\r\n");

@@ -207,7 +207,7 @@ static void test_texts_of_errors(void **state)
     EVAL_REPLIES(f->c, "return redis.pcall('SELECT', -1)", "k",
                  "-ERR DB index is out of range\r\n");
     EVAL_REPLIES(f->c, "return redis.pcall('xread', 'BLOCK', 0, 'STREAMS', KEYS[1], 0)", "k",
-                 "-ERR xread command is not allowed with BLOCK option from scripts\r\n");
+                 "$-1\r\n");
     EVAL_REPLIES(f->c, "return __redis__err__handler(true).err", "k", "$8\r\nERR true\r\n");
     assert_non_null(strstr(eval(f->c, "error('-MY x', 0)", "k"), "-ERR -MY x script: "));
     TEST_SAYS(f->c, "EVALSHA short x\r\n", "-NOSCRIPT No matching script. Please use EVAL.\r\n");

@@ -43,14 +43,14 @@ static void assert_contains(const char *reply, const char *want, const char *cod
 static struct test_client *limited_client(void)
 {
     struct test_client *c = test_connect(node, 0);
-    SAYS("ACL SETUSER ann reset on >a ~a* ~0.10000000000000001 %R~ro &news +eval +fcall +get +set "
+    SAYS("ACL SETUSER ann reset on >a ~a* ~0.1 %R~ro &news +eval +fcall +get +set "
          "+mset +sort +publish +object|encoding (~h +hset)",
          OK);
     TEST_SAYS(c, "AUTH ann a\r\n", OK);
     return c;
 }
 
-/* The expected replies are those of redis-server 7.0.15. */
+/* The expected replies are those of redis-server. */
 static void test_acl_check_cmd(void **state)
 {
     static const char *const cases[][2] = {

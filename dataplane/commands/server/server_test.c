@@ -646,7 +646,7 @@ static void test_lolwut(void **state)
     TEST_SEND(client, "LOLWUT VERSION 6 1 2\r\n");
     assert_non_null(strstr(test_replies(client, NULL), "\r\n\u2502 \n\u2502 \n\nslotwire "));
     TEST_SEND(client, "LOLWUT 9223372036854775807 9223372036854775807\r\n");
-    assert_non_null(strstr(test_replies(client, NULL), "Redis ver. 7.0.15\n\r\n"));
+    assert_non_null(strstr(test_replies(client, NULL), "Redis ver. 7.4.7\n\r\n"));
 }
 
 /* The number that follows name in the reply to a command. */

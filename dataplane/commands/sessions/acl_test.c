@@ -3,11 +3,9 @@
 #include "session.h"
 #include "users.h"
 
-#define DENIED(command) "-NOPERM this user has no permissions to run the '" command "' command\r\n"
-#define KEYS_DENIED \
-    "-NOPERM this user has no permissions to access one of the keys used as arguments\r\n"
-#define CHANNELS_DENIED \
-    "-NOPERM this user has no permissions to access one of the channels used as arguments\r\n"
+#define DENIED(command) "-NOPERM User ann has no permissions to run the '" command "' command\r\n"
+#define KEYS_DENIED "-NOPERM No permissions to access a key\r\n"
+#define CHANNELS_DENIED "-NOPERM No permissions to access a channel\r\n"
 #define WRONG "-WRONGPASS invalid username-password pair or user is disabled.\r\n"
 
 /* Returns a new, authenticated client. */
@@ -166,10 +164,10 @@ static void test_scripts(void **state)
     TEST_SAYS(ann, "EVAL \"return redis.call('get', KEYS[1])\" 1 a\r\n", NIL);
     TEST_SAYS(ann, "EVAL \"return redis.call('get', KEYS[1])\" 1 b\r\n", KEYS_DENIED);
     TEST_SAYS(ann, "EVAL \"return redis.pcall('get', 'b').err\" 0\r\n",
-              "$106\r\nERR The user executing the script can't access at least one of the keys "
-              "mentioned in the command arguments\r\n");
+              "$57\r\nERR ACL failure in script: No permissions to access a key\r\n");
     TEST_SAYS(ann, "EVAL \"return redis.pcall('set', KEYS[1], 1).err\" 1 a\r\n",
-              "$70\r\nERR The user executing the script can't run this command or subcommand\r\n");
+              "$79\r\nERR ACL failure in script: User ann has no permissions to run the 'set' "
+              "command\r\n");
     SAYS("EXISTS a", ":0\r\n");
 }
 
@@ -250,17 +248,17 @@ static void test_log(void **state)
 static void test_listing(void **state)
 {
     SAYS("ACL USERS", "*1\r\n$7\r\ndefault\r\n");
-    SAYS("ACL LIST", "*1\r\n$34\r\nuser default on nopass ~* &* +@all\r\n");
+    SAYS("ACL LIST", "*1\r\n$51\r\nuser default on nopass sanitize-payload ~* &* +@all\r\n");
 }
 
 static void test_dryrun(void **state)
 {
     SAYS("ACL SETUSER ann +get ~a", OK);
     SAYS("ACL DRYRUN ann get a", OK);
-    SAYS("ACL DRYRUN ann get b", "$50\r\nThis user has no permissions to access the 'b' key\r\n");
+    SAYS("ACL DRYRUN ann get b", "$49\r\nUser ann has no permissions to access the 'b' key\r\n");
     SAYS("ACL DRYRUN ann set a", "-ERR wrong number of arguments for 'set' command\r\n");
     SAYS("ACL DRYRUN ann set a 1",
-         "$53\r\nThis user has no permissions to run the 'set' command\r\n");
+         "$52\r\nUser ann has no permissions to run the 'set' command\r\n");
     SAYS("ACL DRYRUN bob get a", "-ERR User 'bob' not found\r\n");
     SAYS("ACL DRYRUN ann what a", "-ERR Command 'what' not found\r\n");
 }
@@ -275,7 +273,7 @@ static const char *commands_of_ann(void)
 static void test_commands_that_only_redis_has(void **state)
 {
     SAYS("ACL SETUSER ann on nopass ~* +@all -MODULE -script|debug", OK);
-    assert_string_equal(commands_of_ann(), "+@all -script|debug -module");
+    assert_string_equal(commands_of_ann(), "+@all -module -script|debug");
     struct test_client *ann = log_in("ann x");
     TEST_SAYS(ann, "SCRIPT FLUSH\r\nCLUSTER\r\n",
               OK "-ERR wrong number of arguments for 'cluster' command\r\n");
@@ -283,7 +281,7 @@ static void test_commands_that_only_redis_has(void **state)
     SAYS("ACL SETUSER ann +@all -module|load -module|loadex -module|unload", OK);
     assert_string_equal(commands_of_ann(), "+@all -module|load -module|loadex -module|unload");
     SAYS("ACL SETUSER ann -@all +module|list +module|help +script|debug", OK);
-    assert_string_equal(commands_of_ann(), "-@all +script|debug +module|help +module|list");
+    assert_string_equal(commands_of_ann(), "-@all +module|list +module|help +script|debug");
     TEST_SAYS(ann, "SCRIPT FLUSH\r\n", DENIED("script|flush"));
     SAYS("ACL SETUSER ann -@all +script -script|debug", OK);
     assert_string_equal(commands_of_ann(), "-@all +script -script|debug");

@@ -35,12 +35,12 @@ static int teardown(void **state)
 static void hello_speaks_both_protocols(void **state)
 {
     TEST_SAYS(a, "HELLO\r\n",
-              "*14\r\n$6\r\nserver\r\n$5\r\nredis\r\n$7\r\nversion\r\n$6\r\n7.0.15\r\n$"
+              "*14\r\n$6\r\nserver\r\n$5\r\nredis\r\n$7\r\nversion\r\n$5\r\n7.4.7\r\n$"
               "5\r\nproto\r\n:2\r\n"
               "$2\r\nid\r\n:1\r\n$4\r\nmode\r\n$10\r\nstandalone\r\n$4\r\nrole\r\n$6\r\nmaster\r\n"
               "$7\r\nmodules\r\n*0\r\n");
     TEST_SAYS(a, "HELLO 3 SETNAME ab AUTH default any\r\n",
-              "%7\r\n$6\r\nserver\r\n$5\r\nredis\r\n$7\r\nversion\r\n$6\r\n7.0.15\r\n$"
+              "%7\r\n$6\r\nserver\r\n$5\r\nredis\r\n$7\r\nversion\r\n$5\r\n7.4.7\r\n$"
               "5\r\nproto\r\n:3\r\n"
               "$2\r\nid\r\n:1\r\n$4\r\nmode\r\n$10\r\nstandalone\r\n$4\r\nrole\r\n$6\r\nmaster\r\n"
               "$7\r\nmodules\r\n*0\r\n");
@@ -155,7 +155,7 @@ static void clients_describe_themselves(void **state)
     const char *line = strchr(test_replies(a, NULL), '\n') + 1;
     static const char start[] =
         "id=1 addr=10.0.0.1:1001 laddr=10.77.0.1:6379 fd=-1 name=x age=5 idle=0 "
-        "flags=N db=0 sub=0 psub=0 ssub=0 multi=-1 qbuf=";
+        "flags=N db=0 sub=0 psub=0 ssub=0 multi=-1 watch=0 qbuf=";
     assert_memory_equal(line, start, sizeof(start) - 1);
     assert_non_null(
         strstr(line, " cmd=client|info user=default redir=-1 resp=2 lib-name= lib-ver=\n\r\n"));

@@ -1,6 +1,7 @@
 #include "one_client.h"
 
 #define INTSET "$6\r\nintset\r\n"
+#define LISTPACK "$8\r\nlistpack\r\n"
 #define HASHTABLE "$9\r\nhashtable\r\n"
 
 static void members_are_added_and_removed(void **state)
@@ -115,7 +116,7 @@ static void encodings_change_at_the_configured_limit(void **state)
     SAYS("srem s 4", ":1\r\n");
     SAYS("object encoding s", HASHTABLE);
     SAYS("sadd t 1 x", ":2\r\n");
-    SAYS("object encoding t", HASHTABLE);
+    SAYS("object encoding t", LISTPACK);
     /* Built member by member, so numbers alone become an intset again. */
     SAYS("sunionstore u s", ":3\r\n");
     SAYS("object encoding u", INTSET);

@@ -81,7 +81,7 @@ static void errors_have_the_words_of_redis(void **state)
          "-ERR syntax error, XTRIM must be called with MAXLEN or MINID\r\n");
     SAYS("xtrim s nonsense 5", "-ERR syntax error\r\n");
     SAYS("xread streams a b c",
-         "-ERR Unbalanced XREAD list of streams: for each stream key an ID or '$' must be "
+         "-ERR Unbalanced 'xread' list of streams: for each stream key an ID or '$' must be "
          "specified.\r\n");
     SAYS("xread count 1", "-ERR wrong number of arguments for 'xread' command\r\n");
     SAYS("xread count 1 block", "-ERR syntax error\r\n");
@@ -291,13 +291,22 @@ static void a_stream_is_described(void **state)
     test_send(client, "xreadgroup group g a streams s >\r\n", 34);
     test_replies(client, NULL);
     SAYS("xinfo stream s full",
-         "*18\r\n" HEAD B(7, "entries") "*1\r\n" ENTRY("1-1", FV) B(6, "groups") "*1\r\n*14\r\n" B(
-             4, "name") ONE("g") B(17, "last-delivered-id") B(3, "1-1")
-             B(12, "entries-read") ":1\r\n" B(3, "lag") ":0\r\n" B(9, "pel-count") ":1\r\n" B(
-                 7, "pending") "*1\r\n*4\r\n" B(3, "1-1")
-                 ONE("a") ":1700000000000\r\n:1\r\n" B(9, "consumers") "*1\r\n*8\r\n" B(4, "name")
-                     ONE("a") B(9, "seen-time") ":1700000000000\r\n" B(9, "pel-count") ":1\r\n" B(
-                         7, "pending") "*1\r\n*3\r\n" B(3, "1-1") ":1700000000000\r\n:1\r\n");
+         "*18\r\n" HEAD B(7, "entries") "*1\r\n" ENTRY("1-1", FV)
+             B(6, "groups") "*1\r\n*14\r\n" B(4, "name") ONE("g") B(17, "last-delivered-id")
+                 B(3, "1-1")
+                     B(12, "entries-read") ":1\r\n" B(3, "lag") ":0\r\n" B(
+                         9, "pel-count") ":1\r\n" B(7, "pending") "*1\r\n*4\r\n" B(3, "1-1")
+                         ONE("a") ":1700000000000\r\n:1\r\n" B(9, "consumers") "*1\r\n*10\r\n" B(
+                             4, "name")
+                             ONE("a") B(9, "seen-time") ":1700000000000\r\n" B(11, "active-time") ":1700000000000\r\n" B(
+                                 9,
+                                 "pel-count") ":1\r\n" B(7,
+                                                         "pending") "*1\r\n*3\r\n" B(3,
+                                                                                     "1-1") ":17000"
+                                                                                            "000000"
+                                                                                            "00\r\n"
+                                                                                            ":1\r"
+                                                                                            "\n");
     SAYS("xinfo stream s full count", "-ERR unknown subcommand or wrong number of arguments for "
                                       "'stream'. Try XINFO HELP.\r\n");
 }

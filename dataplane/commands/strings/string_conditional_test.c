@@ -195,7 +195,7 @@ static void test_permissions(void **state)
         test_send(client, refused[i], strlen(refused[i]));
         test_send(client, "\r\n", 2);
         assert_string_equal(test_replies(client, NULL),
-                            "$50\r\nThis user has no permissions to access the 'k' key\r\n");
+                            "$47\r\nUser w has no permissions to access the 'k' key\r\n");
     }
 }
 

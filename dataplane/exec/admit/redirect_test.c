@@ -74,10 +74,13 @@ static void moves(struct fixture *f, uint16_t slot, unsigned entry, uint16_t pee
 static void test_sort_names_its_keys(void **state)
 {
     struct fixture *f = *state;
-    TEST_SAYS(f->client, "SORT a BY w*\r\n", "-ERR BY option of SORT denied in Cluster mode.\r\n");
+    TEST_SAYS(f->client, "SORT a BY w*\r\n",
+              "-ERR BY option of SORT denied in Cluster mode when keys formed by the pattern may "
+              "be in different slots.\r\n");
     TEST_SAYS(f->client, "SORT_RO a GET #\r\n", "*0\r\n"); /* the elements themselves */
     TEST_SAYS(f->client, "SORT_RO a GET # GET w*\r\n",
-              "-ERR GET option of SORT denied in Cluster mode.\r\n");
+              "-ERR GET option of SORT denied in Cluster mode when keys formed by the pattern may "
+              "be in different slots.\r\n");
     TEST_SAYS(f->client, "SORT a BY nosort STORE {a}1\r\n", ":0\r\n");
     TEST_SAYS(f->client, "SORT a STORE b\r\n",
               "-CROSSSLOT Keys in request don't hash to the same slot\r\n");
@@ -327,7 +330,7 @@ static void test_unbalanced_streams(void **state)
 {
     struct fixture *f = *state;
     TEST_SAYS(f->client, "XREADGROUP GROUP g c STREAMS a b 0 0 0\r\n",
-              "-ERR Unbalanced XREAD list of streams: for each stream key an ID or '$' must be "
+              "-ERR Unbalanced 'xread' list of streams: for each stream key an ID or '$' must be "
               "specified.\r\n");
 }
 

@@ -320,14 +320,12 @@ static void a_restricted_user_is_checked_for_each_key(void **state)
     assert_string_equal(test_replies(client, NULL), "$1\r\nv\r\n$1\r\nv\r\n");
     assert_string_equal(test_replies(limited, NULL),
                         "$1\r\nv\r\n"
-                        "-NOPERM this user has no permissions to access one of the keys used as "
-                        "arguments\r\n$1\r\nv\r\n");
+                        "-NOPERM No permissions to access a key\r\n$1\r\nv\r\n");
 }
 
 static void every_key_of_a_list_is_checked(void **state)
 {
-    const char *no_key =
-        "-NOPERM this user has no permissions to access one of the keys used as arguments\r\n";
+    const char *no_key = "-NOPERM No permissions to access a key\r\n";
     struct test_client *limited = test_connect(node, 0);
     TEST_SAYS(client, "ACL SETUSER eve on nopass +mget +mset ~a* %R~k\r\n", "+OK\r\n");
     TEST_SAYS(limited, "AUTH eve x\r\nMSET a1 x a2 y\r\n", "+OK\r\n+OK\r\n");
@@ -336,7 +334,7 @@ static void every_key_of_a_list_is_checked(void **state)
     TEST_SAYS(limited, "MGET a1 k l\r\n", no_key);
     TEST_SAYS(limited, "MSET a1 a k a\r\n", no_key);
     TEST_SAYS(limited, "DEL a1 a2\r\n",
-              "-NOPERM this user has no permissions to run the 'del' command\r\n");
+              "-NOPERM User eve has no permissions to run the 'del' command\r\n");
 }
 
 /* An unrestricted user is checked once, and never for individual keys. */

@@ -31,7 +31,6 @@ static struct fixture {
     size_t link_bytes; /* that the target reads in each step */
     uint64_t most_buffered;
     struct rng rng;
-    const char *target_compatibility; /* NULL: the default */
 } f;
 
 /* ---- the control thread and the target ---- */
@@ -188,8 +187,6 @@ static void become_target(void)
     job_end();
     test_node_free(f.node);
     node_open();
-    if (f.target_compatibility)
-        test_node_config(f.node, "redis-compatibility", f.target_compatibility);
     while (f.wire.len > 0) {
         test_send(f.client, bytes, outbuf_take(&f.wire, bytes, sizeof(bytes)));
         const char *replies = test_replies(f.client, NULL);
@@ -198,8 +195,6 @@ static void become_target(void)
             errors++;
     }
     assert_int_equal(errors, 1); /* SNAPSHOT-EOF, because this is no import link */
-    if (f.target_compatibility)  /* the replies are compared with the source's */
-        test_node_config(f.node, "redis-compatibility", "7.0");
     call("SELECT 0");
 }
 
@@ -341,12 +336,16 @@ static void test_emptied_stream(void **state)
     stream_expect_same();
 }
 
-/* Only level 7.0 accepts that last ID, so the target here rejects it as Valkey does. */
+/* Only a primary of Redis 7.0 or slotwire 0.6.0 sets that last ID. The target here gets the
+ * commands from a client, so it rejects the ID as Valkey does. */
 static void last_id_lower(void)
 {
-    assert_string_equal(call("XDEL {a} 899 900\r\nPEXPIRE {a} 9000000\r\nXSETID {a} 898"),
-                        ":2\r\n:1\r\n+OK\r\n");
-    f.target_compatibility = "7.4";
+    assert_string_equal(call("XDEL {a} 899 900\r\nPEXPIRE {a} 9000000"), ":2\r\n:1\r\n");
+    for (unsigned i = 0; i < LCORES; i++)
+        test_worker(f.node, i)->ks->applying = true;
+    assert_string_equal(call("XSETID {a} 898"), "+OK\r\n");
+    for (unsigned i = 0; i < LCORES; i++)
+        test_worker(f.node, i)->ks->applying = false;
 }
 
 static void test_last_id_below_a_deleted_one(void **state)

@@ -44,6 +44,20 @@ static void test_strings_longer_than_those_of_clients(void **state)
               "-ERR string exceeds maximum allowed size (proto-max-bulk-len)\r\n");
 }
 
+/* Redis 7.0 and slotwire 0.6.0 let XSETID go below a deleted ID, and then use that ID again. */
+static void test_last_id_below_a_deleted_one(void **state)
+{
+    begin("");
+    feed("*5\r\n$4\r\nXADD\r\n$1\r\ns\r\n$3\r\n5-0\r\n$1\r\nf\r\n$1\r\nv\r\n"
+         "*3\r\n$4\r\nXDEL\r\n$1\r\ns\r\n$3\r\n5-0\r\n"
+         "*3\r\n$6\r\nXSETID\r\n$1\r\ns\r\n$3\r\n2-0\r\n"
+         "*5\r\n$4\r\nXADD\r\n$1\r\ns\r\n$3\r\n3-0\r\n$1\r\nf\r\n$1\r\nv\r\n");
+    assert_int_equal(gone, 0);
+    TEST_SAYS(client, "XLEN s\r\n", ":1\r\n");
+    TEST_SAYS(client, "XSETID s 4-0\r\n",
+              "-ERR The ID specified in XSETID is smaller than current max_deleted_entry_id\r\n");
+}
+
 #define SCRIPT_LOAD \
     "*3\r\n$6\r\nSCRIPT\r\n$4\r\nLOAD\r\n$43\r\nreturn redis.call('INCRBY',KEYS[1],ARGV[1])\r\n"
 #define EVALSHA                                                                              \
@@ -156,6 +170,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_a_writable_replica_expires_its_own_keys),
         TEST(test_strings_longer_than_those_of_clients),
+        TEST(test_last_id_below_a_deleted_one),
         TEST(test_scripts_of_older_primaries),
         TEST(test_renamed_commands_keep_their_names),
         TEST(test_lrem_with_int64_min),

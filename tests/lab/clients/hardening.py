@@ -4,7 +4,7 @@ import re
 
 from tests.lib.cluster import Ours, end_with, expect, ok
 
-RULES = "user app on nopass ~* resetchannels +@all -script|debug -module"
+RULES = "user app on nopass sanitize-payload ~* resetchannels +@all -script|debug -module"
 
 
 def expect_line(file, line):

@@ -31,8 +31,7 @@ def in_the_configuration(node):
     ok(node, "AUTH", "other")
     expect("the users after a restart", node.call("ACL", "LIST"), users)
     ok(as_ann(node), "SET", "a1", "v")
-    expect("a read-only key", as_ann(node).call("SET", "b1", "v"),
-           b"NOPERM No permissions to access a key")
+    expect("a read-only key", as_ann(node).call("SET", "b1", "v"), b"NOPERM No permissions to access a key")
     expect("DELUSER", node.call("ACL", "DELUSER", "nobody", "ann"), 1)
     ok(node, "ACL", "SETUSER", "default", "nopass", "+@all")
 

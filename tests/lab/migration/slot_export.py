@@ -12,6 +12,7 @@ import sys
 import tempfile
 import threading
 
+from tests.conformance.dump_restore import FOOTER_BYTES, seal
 from tests.lib import tls
 from tests.lib.cluster import (Failed, Ours, Stock, all_ok, await_link, check_clean, end_stock, end_with, expect, key_slot,
                                slot_owners, slot_tags, within)
@@ -222,12 +223,23 @@ def expect_failure(source, target, slots, part):
                                                             for j in target.call("CLUSTER", "GETSLOTMIGRATIONS")))
 
 
+def with_lower_last_id(payload, count):
+    """Returns the DUMP payload of a stream with the IDs 1 to count, of which the last is deleted, with the last ID
+    count - 1. Redis 7.0 and slotwire 0.6.0 store such streams."""
+    def ids(last):  # the last, the first and the highest deleted ID, as RDB lengths
+        return b"".join(bytes([n]) if n < 64 else (0x4000 + n).to_bytes(2, "big") for n in (last, 0, 1, 0, count, 0))
+    before, found, after = payload[:-FOOTER_BYTES].rpartition(ids(count))
+    expect("the IDs in the payload", found, ids(count))
+    return seal(before + ids(count - 1) + after)
+
+
 def lower_last_ids(source, valkey, replica, slot):
-    """Valkey rejects an XSETID below the last deleted ID, which level 7.0 accepts. As a source, it sends one nevertheless."""
+    """Valkey rejects an XSETID below the last deleted ID. As a source, it sends one nevertheless."""
     keys = [TAGS[slot] + "small", TAGS[slot] + "large"]
     for key, count in zip(keys, (3, 900)):
         source.pipeline([["XADD", key, i + 1, "f", "%060d" % i] for i in range(count)])
-        expect("XSETID", source.pipeline([["XDEL", key, count], ["XSETID", key, count - 1]]), [1, b"OK"])
+        expect("XDEL", source.call("XDEL", key, count), 1)
+        expect("RESTORE", source.call("RESTORE", key, 0, with_lower_last_id(source.call("DUMP", key), count), "REPLACE"), b"OK")
     want = keys_in(source, [slot])
     replica.call("READONLY")
     for sender, target in ((source, valkey), (valkey, source), (source, valkey)):

@@ -203,7 +203,8 @@ def released():
     for version in "b852728", "9390eec", "3343fe8":
         users = released_file(version, "users.acl")
         shown = start_with({"users.acl": users}, "aclfile users.acl").call("ACL", "LIST")
-        expect("users.acl of " + version, shown, users.splitlines())
+        expect("users.acl of " + version, [line.replace(b" sanitize-payload", b"") for line in shown],
+               users.replace(b" sanitize-payload", b"").splitlines())
     start_with({})  # leaves cluster mode, so the node contacts no peers
 
 
