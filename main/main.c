@@ -44,6 +44,7 @@
 #include "machine_shared.h"
 #include "metrics.h"
 #include "numa_policy.h"
+#include "old_files.h"
 #include "persistence_worker.h"
 #include "process.h"
 #include "qsbr.h"
@@ -576,6 +577,9 @@ static int node_run(const char *config_path, struct config_trace *trace)
                                       .capture = has_port ? &machine_capture_ops : NULL,
                                       .capture_arg = &machine,
                                       .http = &routes.http};
+    static_assert(MACHINE_ERROR_SIZE >= AOF_ERROR_SIZE, "err is passed on");
+    if (!old_files_convert(config_get(), err))
+        return fail_placed(trace, err);
     struct control *control = control_new(&options, err);
     if (control == NULL)
         return fail_placed(trace, err);

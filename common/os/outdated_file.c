@@ -26,12 +26,12 @@ static const char *marker_name(const char *name, const char *suffix, char marker
 }
 
 /* Stores the marker's first line, and returns the rest. Returns NULL if there is no marker. */
-static const char *marker_read(int dir_fd, const char *marker, char text[TEXT_SIZE])
+static const char *marker_read(const char *marker, char text[TEXT_SIZE])
 {
-    if (faccessat(dir_fd, marker, F_OK, 0) != 0)
+    if (access(marker, F_OK) != 0)
         return NULL;
     memset(text, 0, TEXT_SIZE);
-    int fd = openat(dir_fd, marker, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+    int fd = open(marker, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
     if (fd >= 0) {
         (void)!read(fd, text, TEXT_SIZE - 2);
         close(fd);
@@ -85,7 +85,7 @@ void outdated_path_record(struct outdated_path *seen, const char *home, const ch
 static bool marker_counts(const char *path, const char *marker, char named[TEXT_SIZE])
 {
     struct stat found;
-    const char *inode = marker_read(AT_FDCWD, marker, named);
+    const char *inode = marker_read(marker, named);
     return inode && (stat(path, &found) != 0 || found.st_ino != strtoull(inode, NULL, 10));
 }
 
@@ -125,33 +125,4 @@ bool outdated_path_check(const char *home, char error[OUTDATED_FILE_ERROR_SIZE])
              "copied that data back, or this node must start without it, delete %.160s",
              current, marker);
     return false;
-}
-
-bool outdated_file_check(int dir_fd, const char *name, char error[OUTDATED_FILE_ERROR_SIZE])
-{
-    char marker[TEXT_SIZE], newer[TEXT_SIZE];
-    if (!marker_read(dir_fd, marker_name(name, ".outdated", marker), newer) ||
-        (faccessat(dir_fd, name, F_OK, 0) != 0 && access(newer, F_OK) != 0))
-        return true;
-    snprintf(error, OUTDATED_FILE_ERROR_SIZE,
-             "%.40s is outdated: its directory was renamed while the node was running, and the "
-             "node continued at the old path, in '%.140s'. Start with that newer file. If it is "
-             "lost, replace a node of a running cluster; otherwise delete %.60s to accept the "
-             "older one",
-             name, newer, marker);
-    return false;
-}
-
-/* Syncs through its own descriptor, so that a sync of dir_fd still reports any error to the owner.
- * A marker that remains after a failure only makes a start ask for its deletion. */
-void outdated_file_unmark(int dir_fd, const char *name)
-{
-    char marker[TEXT_SIZE];
-    bool marked = faccessat(dir_fd, marker_name(name, ".outdated", marker), F_OK, 0) == 0;
-    int fd = marked ? dir_open(dir_fd, ".") : -1;
-    if (fd < 0)
-        return;
-    if (dir_sync(fd) && unlinkat(fd, marker, 0) == 0)
-        (void)dir_sync(fd);
-    close(fd);
 }

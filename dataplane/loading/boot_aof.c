@@ -20,6 +20,7 @@
 #include "json_strict.h"
 #include "log.h"
 #include "module_keys.h"
+#include "old_files.h"
 #include "persistence_worker.h"
 #include "rdb_format.h"
 #include "rdb_save.h"
@@ -50,8 +51,6 @@ static void fail(struct boot_aof *b, const char *name, const char *why)
         name, why);
     if (b->imports)
         aof_import_undo(aof_of(b));
-    if (b->is_foreign && !b->again) /* if an earlier version runs next, it leaves its own */
-        aof_lock_remove(aof_of(b));
     b->ended = true;
     if (b->begun)
         b->failed(b->arg);
@@ -386,7 +385,7 @@ static void file_next(struct boot_aof *b)
  * dbfilename or the payload of a full resync. */
 static void foreign_rules_select(struct boot_aof *b, bool is_snapshot)
 {
-    b->is_legacy = aof_lock_is_legacy(aof_of(b));
+    b->is_legacy = old_files_has_continued(aof_of(b));
     b->is_foreign = !b->is_legacy && !is_snapshot;
     if (b->is_legacy)
         log_notice("An earlier version has used this append-only file, so its rules apply");

@@ -9,7 +9,6 @@
 #include "config.h"
 #include "load_place.h"
 #include "log.h"
-#include "outdated_file.h"
 #include "rdb_save.h"
 #include "repl_log.h"
 
@@ -147,11 +146,6 @@ static bool file_load(struct boot_load *b)
 
 enum boot_load_begun boot_load_begin(struct boot_load *b)
 {
-    char error[OUTDATED_FILE_ERROR_SIZE];
-    if (b->base_fd < 0 && !outdated_file_check(AT_FDCWD, config_get()->db_filename, error)) {
-        log_warning("Cannot load the RDB file: %s. Exiting.", error);
-        return BOOT_LOAD_FAILED;
-    }
     b->start_us = clock_now_us();
     b->fd = b->base_fd;
     if (b->fd < 0)

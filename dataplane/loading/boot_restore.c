@@ -13,7 +13,6 @@
 #include "config.h"
 #include "dir_sync.h"
 #include "log.h"
-#include "outdated_file.h"
 #include "qsbr.h"
 
 #define POLL_US 2000
@@ -105,7 +104,6 @@ static bool restore(const struct config *config, const char *name, int fd, boot_
         !file_set_aside(config->appendfilename, label, error) || /* Redis before 7.0 */
         !file_set_aside(config->db_filename, label, error))
         return false;
-    outdated_file_unmark(AT_FDCWD, config->db_filename);
     if (!dir_sync_of(name) || rename(name, config->db_filename) != 0 || !dir_sync_of(name))
         return failed(error, "cannot rename the file");
     return true;

@@ -60,7 +60,6 @@ bool aof_manifest_write(struct aof *a)
     if (!good || renameat(a->folder_fd, temporary, a->folder_fd, name) != 0)
         return false;
     a->manifest_checksum = checksum;
-    outdated_file_unmark(a->folder_fd, name);
     return true;
 }
 
@@ -70,7 +69,7 @@ bool aof_directory_sync(const struct aof *a)
 }
 
 /* Returns false on failure; error is empty if there is no manifest. */
-static bool manifest_read(struct aof *a, char error[AOF_ERROR_SIZE])
+bool aof_manifest_read(struct aof *a, char error[AOF_ERROR_SIZE])
 {
     char name[AOF_SUFFIXED_SIZE], why[AOF_ERROR_SIZE] = "";
     struct stat stat = {0};
@@ -133,7 +132,7 @@ struct search {
     char name[AOF_NAME_SIZE];
 };
 
-/* Relies on base_copy() preserving the mtime. */
+/* Relies on aof_base_copy() preserving the mtime. */
 static bool is_copy(const struct stat *copy, const struct stat *source)
 {
     return copy->st_size == source->st_size && copy->st_mtim.tv_sec == source->st_mtim.tv_sec &&
@@ -181,9 +180,7 @@ static bool bytes_copy(int to, int from)
     return some >= 0 && futimens(to, times) == 0 && fsync(to) == 0;
 }
 
-/* Makes a real copy, not a hard link: a backup copied over source would also overwrite a linked
- * base. */
-static bool base_copy(struct aof *a, const char *source, const char *name)
+bool aof_base_copy(const struct aof *a, const char *source, const char *name)
 {
     char temporary[RDB_TEMPORARY_SIZE];
     rdb_temporary_name(temporary, getpid());
@@ -204,24 +201,12 @@ static bool base_copy(struct aof *a, const char *source, const char *name)
     return good;
 }
 
-/* Older versions created the first base as a hard link to dbfilename. Replaces such a link with a
- * copy. */
-static void base_unshare(struct aof *a)
-{
-    const struct aof_file *base = a->manifest.files;
-    struct stat saved, stat_base;
-    if (a->manifest.count > 0 && base->type == AOF_BASE && stat(a->saved, &saved) == 0 &&
-        fstatat(a->folder_fd, base->name, &stat_base, 0) == 0 && saved.st_ino == stat_base.st_ino &&
-        saved.st_dev == stat_base.st_dev)
-        (void)base_copy(a, a->saved, base->name);
-}
-
 static bool base_from(struct aof *a, const char *source)
 {
     struct aof_file base = {.seq = 1, .type = AOF_BASE};
     snprintf(base.name, sizeof(base.name), "%.200s.1.base.%s", a->name,
              source == a->name ? "aof" : "rdb");
-    if (!base_copy(a, source, base.name))
+    if (!aof_base_copy(a, source, base.name))
         return errno == ENOENT; /* there is no data yet */
     log_notice("There is no append-only file yet: %s was copied to become its base", source);
     return aof_manifest_add(&a->manifest, &base);
@@ -283,10 +268,6 @@ static bool files_begin(struct aof *a, enum aof_purpose purpose, char error[AOF_
         return false;
     if (purpose == AOF_TO_DETACH)
         return true;
-    if (starts && source == a->saved && !outdated_file_check(AT_FDCWD, source, error))
-        return false;
-    if (starts)
-        aof_moved_warn_lost(a);
     if ((!starts || base_from(a, source)) && aof_incr_new(a) && aof_manifest_write(a) &&
         aof_directory_sync(a)) {
         if (source == a->name)
@@ -305,8 +286,6 @@ static bool files_begin_late(struct aof *a, char error[AOF_ERROR_SIZE])
     bool good = aof_manifest_seq(&old, AOF_BASE) == 0 && aof_is_empty(a, 0);
     if (!good || access(a->saved, F_OK) != 0)
         return true;
-    if (!outdated_file_check(AT_FDCWD, a->saved, error))
-        return false;
     aof_unlisted_clear(a); /* an unlisted base may have the name of the copy */
     a->manifest = (struct aof_manifest){0};
     good = base_from(a, a->saved);
@@ -333,21 +312,9 @@ void aof_files_close(struct aof *a)
 
 /* ---- the lock file ---- */
 
-bool aof_lock_is_legacy(const struct aof *a)
-{
-    struct stat stat;
-    return a->lock_fd >= 0 && fstat(a->lock_fd, &stat) == 0 && stat.st_size == 0;
-}
-
 bool aof_lock_mark(const struct aof *a)
 {
     return a->lock_fd < 0 || (ftruncate(a->lock_fd, 1) == 0 && fsync(a->lock_fd) == 0);
-}
-
-void aof_lock_remove(const struct aof *a)
-{
-    char name[AOF_SUFFIXED_SIZE];
-    (void)unlinkat(a->folder_fd, aof_name_with(a, "lock", name), 0);
 }
 
 /* Returns the descriptor to lock. Opens the file anew, because its holder may have removed it. */
@@ -590,7 +557,7 @@ static bool moves_follow(struct aof *a, char path[PATH_MAX], char error[AOF_ERRO
     } while (opened && ++moves < AOF_MOVES_MAX && aof_moved_to(a, path));
     if (path[0] == '\0')
         strcpy(why, "the reference is damaged, or its second line names another directory");
-    if (opened && manifest_read(a, why)) {
+    if (opened && aof_manifest_read(a, why)) {
         log_warning("The append-only file is in %s since a CONFIG SET dir. Keep that directory "
                     "until a rewrite has moved it to dir",
                     path);
@@ -618,7 +585,7 @@ static bool manifest_open(struct aof *a, enum aof_purpose purpose, char error[AO
         return false;
     if (follows && aof_moved_to(a, path))
         return moves_follow(a, path, error);
-    return manifest_read(a, error) || (error[0] == '\0' && files_begin(a, purpose, error));
+    return aof_manifest_read(a, error) || (error[0] == '\0' && files_begin(a, purpose, error));
 }
 
 /* Returns false, with the operator's choices in error, if a file of the manifest is missing. */
@@ -640,9 +607,7 @@ static bool listed_files_exist(const struct aof *a, char error[AOF_ERROR_SIZE])
 /* Returns false, with the reason in error, if a start must not load the manifest's files. */
 static bool start_prepare(struct aof *a, char error[AOF_ERROR_SIZE])
 {
-    char name[AOF_SUFFIXED_SIZE];
-    return outdated_file_check(a->folder_fd, aof_name_with(a, "manifest", name), error) &&
-           listed_files_exist(a, error) && files_begin_late(a, error) &&
+    return listed_files_exist(a, error) && files_begin_late(a, error) &&
            detached_is_current(a, error);
 }
 
@@ -653,7 +618,6 @@ bool aof_files_open(struct aof *a, enum aof_purpose purpose, char error[AOF_ERRO
         aof_files_close(a);
         return false;
     }
-    base_unshare(a);
     /* A killed node may have replaced the manifest without syncing the directory. */
     bool named = aof_directory_sync(a);
     aof_temporaries_remove(a);

@@ -19,6 +19,11 @@ void aof_import_undo(const struct aof *a);
 /* Returns true, and sets error, if the directory has AOF files with data, other than a copy of the
  * file `source`. Without their manifest, new files would overwrite them. */
 bool aof_has_data(const struct aof *a, const char *source, char error[AOF_ERROR_SIZE]);
+/* Reads a->manifest. Returns false with the cause in error, which is empty if there is no file. */
+bool aof_manifest_read(struct aof *a, char error[AOF_ERROR_SIZE]);
+/* Copies source into the directory. It makes no hard link, which a backup that is copied over
+ * source would overwrite. */
+[[nodiscard]] bool aof_base_copy(const struct aof *a, const char *source, const char *name);
 /* Replaces the manifest: temporary file, fsync, rename. False: the old one is there. */
 bool aof_manifest_write(struct aof *a);
 /* Then it is sure to be found. */
@@ -41,13 +46,8 @@ bool aof_files_keep(const struct aof *a, char error[AOF_ERROR_SIZE]);
 void aof_sizes_read(struct aof *a);
 
 /* ---- the lock file ---- */
-/* Returns true if slotwire 0.3.0 or earlier has used the directory. Those versions leave an empty
- * lock file, later ones create it with one byte, and Redis has none. */
-bool aof_lock_is_legacy(const struct aof *a);
-/* Makes aof_lock_is_legacy() false, durably. */
+/* Gives the lock file its one byte durably, which tells it from one of old_files.h. */
 bool aof_lock_mark(const struct aof *a);
-/* Only for a node that exits without touching the files again. */
-void aof_lock_remove(const struct aof *a);
 
 /* ---- for aof_detached.h ---- */
 #define AOF_FINGERPRINT_UNKNOWN 1 /* the file is missing or unreadable; matches no file */

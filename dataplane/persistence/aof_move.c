@@ -47,9 +47,6 @@ static bool reference_read(const struct aof *a, int folder_fd, char path[PATH_MA
     const char *target = strtok_r(text, "\r\n", &rest), *own = strtok_r(NULL, "\r\n", &rest);
     /* A node that started from a copy of the directory would take the files from their owner. */
     bool valid = target && (!own || is_directory(folder_fd, own));
-    /* Version 0.4.0 made a directory refer to itself when it tried to replace a deleted one. */
-    if (valid && is_directory(folder_fd, target))
-        return false;
     snprintf(path, PATH_MAX, "%s", valid ? target : "");
     return true;
 }
@@ -72,16 +69,6 @@ bool aof_leads_to(const struct aof *a, const char *from, const char *to)
         close(fd);
     }
     return arrived;
-}
-
-void aof_moved_warn_lost(const struct aof *a)
-{
-    char name[AOF_SUFFIXED_SIZE];
-    if (faccessat(a->folder_fd, aof_name_with(a, "moved", name), F_OK, 0) == 0 &&
-        !aof_moved_to(a, (char[PATH_MAX]){0}))
-        log_warning("%s was deleted or renamed while an earlier version was using it. The node "
-                    "starts from the RDB file, if there is one, without the later writes",
-                    a->path);
 }
 
 void aof_moved_forget(const struct aof *a)

@@ -36,9 +36,6 @@ bool aof_move_finish(struct aof *a, bool has_base);
 /* Returns true, and sets path, if the open directory refers to another one. The path is empty if
  * the reference cannot be read, or was copied from another directory. */
 bool aof_moved_to(const struct aof *a, char path[PATH_MAX]);
-/* Call it before a start creates the first files. Logs a warning if the directory refers to itself,
- * which does not count as a reference. */
-void aof_moved_warn_lost(const struct aof *a);
 /* Deletes that reference. */
 void aof_moved_forget(const struct aof *a);
 /* Returns true if both are the same directory, or references lead from the first to the second. */

@@ -152,9 +152,7 @@ static void whole_publish(struct aof *a)
 {
     a->disjoint = false;
     aof_watch_base_installed(a);
-    (void)aof_watch_check(a);  /* records the identity of the base */
-    if (aof_lock_is_legacy(a)) /* no command of that version is left */
-        (void)aof_lock_mark(a);
+    (void)aof_watch_check(a); /* records the identity of the base */
     if (config_aof_hold() != AOF_HOLD_NONE &&
         atomic_load_explicit(&a->whole, memory_order_relaxed) != a->cut_history) {
         (void)aof_copy(a, AOF_BEHIND_BYTES);

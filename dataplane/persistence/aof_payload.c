@@ -55,19 +55,12 @@ static bool file_link(const struct aof *a, int fd)
     return false;
 }
 
-/* A snapshot of Redis must not be taken for one that an earlier version has continued. Returns
- * false, with errno, on failure. */
-static bool lock_make_current(const struct aof *a)
-{
-    return !aof_lock_is_legacy(a) || aof_lock_mark(a);
-}
-
 static void install_run(struct mail *mail, void *receiver)
 {
     struct aof_payload *p = (struct aof_payload *)mail;
     struct aof *a = receiver;
     bool intact = aof_watch_check(a);
-    if (intact && lock_make_current(a) && file_link(a, p->fd)) {
+    if (intact && file_link(a, p->fd)) {
         (void)aof_cut_apply(a, &p->cut, true);
         if (aof_base_install(a))
             log_notice("The primary's dataset is the new base of the append-only file");

@@ -19,6 +19,7 @@
 #include "aof_commit.h"
 #include "aof_rewrite.h"
 #include "follower.h"
+#include "old_files.h"
 #include "persistence_worker.h"
 #include "repl_log.h"
 #include "role.h"
@@ -698,11 +699,36 @@ static void test_the_first_base_is_a_copy(void **state)
     file_write("dump.rdb", "backup");
     assert_string_equal(open_files(), "");
     assert_string_equal(content(BASE), "saved");
-    /* Older versions created a hard link. */
+    /* Version 0.1.0 created a hard link. */
     assert_int_equal(unlink(BASE) | link("dump.rdb", BASE), 0);
-    assert_string_equal(open_files(), "");
+    assert_true(old_files_convert(test_worker(node, 0)->config, (char[AOF_ERROR_SIZE]){}));
     file_write("dump.rdb", "another");
     assert_string_equal(content(BASE), "backup");
+    assert_int_equal(unlink("dump.rdb"), 0);
+}
+
+static bool is_continued_after_a_start(void)
+{
+    char error[AOF_ERROR_SIZE];
+    struct aof *a = aof_new();
+    assert_true(old_files_convert(test_worker(node, 0)->config, error));
+    assert_true(aof_open(a, test_worker(node, 0)->config, error));
+    bool is_continued = old_files_has_continued(a);
+    aof_free(a);
+    return is_continued;
+}
+
+/* A full resync from Redis replaces the base with one that 0.3.0 has never seen. */
+static void test_the_rules_of_0_3_0_end_with_their_base(void **state)
+{
+    file_write("dump.rdb", "saved");
+    assert_false(is_continued_after_a_start());
+    file_write(DIR "appendonly.aof.lock", "");
+    assert_true(is_continued_after_a_start());
+    assert_true(is_continued_after_a_start());
+    assert_int_equal(rename(BASE, DIR "appendonly.aof.2.base.rdb"), 0);
+    file_write(MANIFEST, "file appendonly.aof.2.base.rdb seq 2 type b\n");
+    assert_false(is_continued_after_a_start());
     assert_int_equal(unlink("dump.rdb"), 0);
 }
 
@@ -845,6 +871,7 @@ int main(void)
         TEST(test_the_backlog_limit_needs_no_tick),
         TEST(test_damaged_manifest),
         TEST(test_the_first_base_is_a_copy),
+        TEST(test_the_rules_of_0_3_0_end_with_their_base),
         TEST(test_files_that_never_had_a_byte),
         TEST(test_a_late_first_base_overwrites_no_unlisted_one),
         TEST(test_first_rewrite_never_completed),

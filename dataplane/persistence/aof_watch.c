@@ -122,12 +122,10 @@ static bool lock_restore(struct aof *a, int folder_fd, char error[AOF_ERROR_SIZE
         close(fd);
         return false;
     }
-    bool is_legacy = aof_lock_is_legacy(a);
     if (a->lock_fd >= 0)
         close(a->lock_fd);
     a->lock_fd = fd;
-    if (!is_legacy)
-        (void)aof_lock_mark(a);
+    (void)aof_lock_mark(a);
     return true;
 }
 

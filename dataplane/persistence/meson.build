@@ -6,7 +6,7 @@ persistence_lib = static_library('persistence',
   'function_header.c', 'functions.c', 'load_place.c',
   'load_thread.c', 'persistence_worker.c', 'rdb_file.c', 'rdb_file_writer.c', 'rdb_load.c', 'rdb_record.c', 'rdb_save.c', 'snapshot.c', 'snapshot_value.c',
   'snapshot_walk.c', 'snapshot_write.c', 'slot_moves.c', 'saved_scripts.c', 'rdb_span.c',
-  'rdb_commands.c', 'aof_kept.c', 'aof_leftovers.c',
+  'rdb_commands.c', 'aof_kept.c', 'aof_leftovers.c', 'old_files.c',
   include_directories: inc_persistence,
   dependencies: repl_log_dep)
 

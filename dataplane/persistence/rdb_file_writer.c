@@ -16,7 +16,6 @@
 #include "dir_sync.h"
 #include "file_write.h"
 #include "log.h"
-#include "outdated_file.h"
 #include "persistence_worker.h"
 #include "rdb_save.h"
 #include "rdb_temporary.h"
@@ -92,7 +91,7 @@ static void file_open(struct rdb_writer_thread *t)
 }
 
 /* Several servers may share the directory. The lock shows a writer in any PID namespace, and the
- * PID shows Redis and earlier versions, which take no lock. */
+ * PID shows Redis, which takes no lock. */
 static void leftover_remove(const char *name)
 {
     int pid = rdb_temporary_pid(name);
@@ -154,8 +153,6 @@ static void file_finish(struct rdb_writer_thread *t)
         fail(t, "can't rename the temporary file");
     if (!t->error[0] && !dir_sync(t->folder_fd))
         fail(t, "can't sync the directory");
-    if (!t->error[0])
-        outdated_file_unmark(t->folder_fd, t->name);
     /* So the next start does not take this file for a backup: aof_warn_newer_rdb(). */
     if (!t->error[0] && t->manifest[0])
         (void)utimensat(t->folder_fd, t->manifest, NULL, 0);

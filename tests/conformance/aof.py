@@ -236,6 +236,8 @@ def continued_by_earlier_version():
                 ["JSON.SET k $ [1]", "JSON.DEL k [0]", "JSON.SET l $ [1]]", "LSET none 0 1",
                  "JSON.SET k $ [2] NX", "JSON.SET l $ [3] NX", "JSON.CLEAR l $ $"])
     os.mkdir(FOLDER)
+    os.rename(os.path.join(NODE, "appendonly.aof"), os.path.join(FOLDER, "appendonly.aof.1.base.aof"))
+    pathlib.Path(FOLDER, "appendonly.aof.manifest").write_text("file appendonly.aof.1.base.aof seq 1 type b\n")
     LOCK.touch()
     lab("start")
     client = connect()
@@ -254,7 +256,6 @@ def json_rules():
     aof_replace({b"redis-ver": b"8.10.0"}, commands + ["JSON.DEL l $[?length(@)>1]"])
     start_fails("the command 'json.del' failed")
     start_fails("replica-read-only no")
-    expect("a lock file after a refused start", LOCK.exists(), False)
     shutil.rmtree(FOLDER, ignore_errors=True)
     pathlib.Path(NODE, "appendonly.aof").unlink(missing_ok=True)
     lab("start")

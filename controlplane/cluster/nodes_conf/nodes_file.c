@@ -185,8 +185,7 @@ static struct nodes_file *file_new(bool (*open_it)(struct nodes_file *f, const c
 static struct nodes_file *unless_outdated(struct nodes_file *f, char *err)
 {
     static_assert(NODES_FILE_ERROR_SIZE >= OUTDATED_FILE_ERROR_SIZE, "err is passed on");
-    if (!f ||
-        (outdated_path_check(f->folder, err) && outdated_file_check(f->folder_fd, f->name, err)))
+    if (!f || outdated_path_check(f->folder, err))
         return f;
     nodes_file_close(f);
     return NULL;
@@ -333,10 +332,7 @@ static bool replace(struct nodes_file *f, struct slice text, char *err)
         return false;
     }
     f->checksum = rdb_crc(0, text.data, text.len);
-    if (!dir_sync(f->folder_fd))
-        return fail(f, err, "can't sync the directory");
-    outdated_file_unmark(f->folder_fd, f->name);
-    return true;
+    return dir_sync(f->folder_fd) || fail(f, err, "can't sync the directory");
 }
 
 /* ---- the copy after CONFIG SET dir ---- */

@@ -297,6 +297,8 @@ def left_behind():
     NODE.stop()
     remove(NODE, "appendonlydir/*")
     NODE.file("appendonlydir/appendonly.aof.moved").write_text("/appendonlydir\n/appendonlydir\n")
+    expect("the reference is named", "appendonly.aof.moved" in NODE.refusal(), True)
+    remove(NODE, "appendonlydir/appendonly.aof.moved")
     NODE.start()
     survives(NODE, "base", "incr")
 
@@ -585,20 +587,17 @@ def former_dir():
 
 
 def markers_of_0_5_0():
-    """That version left a renamed directory, and marked its files. A backup replaces a marked file."""
+    """That version left a renamed directory, and marked its files."""
     for directives, names in ((ALWAYS, ["appendonlydir/appendonly.aof.manifest"]), (PLAIN, ["dump.rdb"]),
                               (AOF, ["nodes.conf", "appendonlydir/appendonly.aof.manifest"])):
         subdirectory_with_key(*directives)
         ok(NODE, "SAVE")
         NODE.stop()
-        for name in names:
+        for name in {*names, "nodes.conf"}:  # outside a cluster, that file exists in neither directory
             NODE.file("data/node/%s.outdated" % name).write_text("/newer/%s\n" % name)
         for name in names:
             start_is_refused("is outdated", "/newer/" + name, name.split("/")[-1] + ".outdated")
-            if directives == AOF:
-                remove(NODE, "data/node/%s.outdated" % name)
-            else:
-                shutil.copy(NODE.file("data/node/dump.rdb"), NODE.file("data/node/dump.rdb.restore"))
+            remove(NODE, "data/node/%s.outdated" % name)
         start_finds(b"1", None)
         expect("the markers", kept("data/**/*.outdated"), [])
 
