@@ -30,9 +30,8 @@ def source(name: str) -> Path:
 
 
 def row(name: str) -> str:
-    """Returns the fields of the row, followed by those of an alias's target."""
-    fields = re.findall(rf"(?m)^{name}: .*\n((?: .*\n)*)", TABLE)[0]
-    return fields + "".join(map(row, re.findall(r"(?m)^  alias +(\S+)", fields)))
+    """Returns the fields of the row."""
+    return re.findall(rf"(?m)^{name}: .*\n((?: .*\n)*)", TABLE)[0]
 
 
 @functools.cache
@@ -87,9 +86,6 @@ class Table(unittest.TestCase):
             self.assertTrue(description.strip(), f"{source(name)} does not start with a comment or docstring")
             self.assertNotRegex(description, r"(?m)^(import \w+$|#include )", f"the help of {name} has code")
         self.assertIn('TIMEOUTS="500 1000 5000"', HELP["failover"])
-
-    def test_an_alias_replaces_only_its_own_defaults(self) -> None:
-        self.assertEqual(re.sub(r'TRANSPORTS=".*"', 'TRANSPORTS="tap"', HELP["transports"]), HELP["get-tap"])
 
     def test_rows_declare_the_settings_that_are_read(self) -> None:
         for name, text in HELP.items():

@@ -1,7 +1,7 @@
 # Reads bench/benchmarks.txt for scripts/bench. A field's value is a list of shell words, which may use variables.
 # The benchmarks run in the same shell, so all global names here start with "table_".
 table_file=$root/bench/benchmarks.txt
-table_fields='run needs builds packages settings nodes servers exports launcher alias label'
+table_fields='run needs builds packages settings nodes servers exports launcher'
 table_names=()
 declare -A table_text # by "NAME FIELD"; the summary counts as a field
 
@@ -29,13 +29,9 @@ table_load() {
   done < "$table_file"
 }
 
-# table_get NAME FIELD: sets table_value to the field's text. An alias inherits the fields that it lacks, and its
-# settings follow those of its target.
+# table_get NAME FIELD: sets table_value to the field's text.
 table_get() {
-  local target=${table_text[$1 alias]:-} own=${table_text[$1 $2]:-} inherited
-  inherited=${table_text[${target%$'\n'} $2]:-}
-  table_value=${own:-$inherited}
-  [ "$2" != settings ] || table_value=$inherited$own
+  table_value=${table_text[$1 $2]:-}
 }
 
 # table_expand NAME FIELD [ARGUMENT...]: sets table_words to the field's words, in which "$@" stands for the arguments.

@@ -254,10 +254,4 @@ for row in "${rows[@]}"; do
   run_row "$row"
 done
 say
-# The aliases keep the names of their figures.
-case $name in
-  loopback) sed -E 's/ local_(\S+)_ratio / ratio_\1 /; s/ local_/ node_/' ;;
-  get-virtio) sed -E "s/ polling_get-(\S+)_ratio / ratio_p\1_$peer /; s/ polling_get-1_to_/ ratio_p1_/
-    s/ polling_get-1_client / generator_busy_p1 /; s/ polling_/ node_/; s/_get-/_get_p/" ;;
-  *) cat ;;
-esac < "$work/figures"
+cat "$work/figures"
