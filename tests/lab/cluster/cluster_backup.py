@@ -268,8 +268,8 @@ def exit_status():
 
 
 def released():
-    """The backups of three shards that 0.4.0 and 0.5.0 have written."""
-    for version in "9390eec", "3343fe8":
+    """The backups of three shards that the releases since 0.4.0 have written."""
+    for version in "9390eec", "3343fe8", "1b376f4":
         target, = clusters((2, 0))
         copy_to_tool_host(pathlib.Path(ROOT, "tests/released", version, "backup"), "/" + version)
         run("restore", target.nodes[0], "/" + version)

@@ -200,7 +200,7 @@ def released():
             slots = {line.split()[0]: line.split()[8:] for line in shown.splitlines()}
             expect("%s of %s" % (name, version), slots,
                    {line.split()[0]: line.split()[8:] for line in nodes.splitlines() if b"connected" in line})
-    for version in "b852728", "9390eec", "3343fe8":
+    for version in "b852728", "9390eec", "3343fe8", "1b376f4":
         users = released_file(version, "users.acl")
         shown = start_with({"users.acl": users}, "aclfile users.acl").call("ACL", "LIST")
         expect("users.acl of " + version, [line.replace(b" sanitize-payload", b"") for line in shown],
