@@ -23,7 +23,6 @@ NAME = "shop-slotwire"
 SCRAPERS = {"metrics-allow": ["198.51.100.0/24", "fd01::/64"]}
 LOOKUP = re.compile(r'lookup "[^"]*" ("\w+") \S+ (\([^)]*\)|[^\s)]+)')
 OFFLINE = object()  # as `live`: Helm has no API server, as in `helm template` and Argo CD
-OLD_TOOL = "echo"  # as in 0.5, its --help has no --allow- options
 TEXT = "a \"b\" 'c' \\n\n--port 1 $(POD_IP) $$ {{ x }} #é: \r"
 
 
@@ -77,11 +76,11 @@ class Release(dict):
     def arguments(self, key):
         return " ".join(self.pods[key]["containers"][0].get("args", []))
 
-    def run_script(self, key, deployed, tool=BINARY):
+    def run_script(self, key, deployed):
         """Runs a pod's shell script, with the keys of the deployed ConfigMap. It prints the arguments that it would give
-        to slotwire. Only --help reaches `tool`."""
+        to slotwire."""
         hook = self.pods[key]["containers"][0]
-        (WORK / "slotwire").write_text(f'#!/bin/sh\n[ "$2" != --help ] || exec {tool} "$@"\necho "$@"\n')
+        (WORK / "slotwire").write_text('#!/bin/sh\necho "$@"\n')
         (WORK / "slotwire").chmod(0o755)
         references = {item["name"]: item["valueFrom"].get("configMapKeyRef") for item in hook["env"]}
         environment = {name: deployed[source["key"]] for name, source in references.items()
@@ -175,8 +174,7 @@ def test_defaults(release):
            [sorted(key for key in release.pods if option in release.arguments(key)) for option in ("--prune", "--readmit")],
            [["Job-drain"], ["Job-drain", "Job-join"]])
     for key in "Deployment-keeper", "Job-drain":
-        expect(f"{key} accepts the mismatches of a rollout, unless the image lacks that option",
-               ["--allow-mismatch" in release.run_script(key, {}, tool).stdout.split() for tool in (BINARY, OLD_TOOL)], [True, False])
+        expect(f"{key} accepts the mismatches of a rollout", "--allow-mismatch" in release.arguments(key), True)
     expect("the retries of the join Job, which would readmit nodes that were pruned meanwhile",
            release["Job-join"]["spec"]["backoffLimit"], 0)
     removal = release.join_removal
@@ -265,7 +263,7 @@ def test_memory(default):
            [str(size_mb * 2**20) for size_mb in (7, 7, 7, 9)])
 
     live = json.loads(json.dumps(default.as_live()).replace("1536Mi", "256Mi").replace("maxmemory 1024mb", "maxmemory 170mb"))
-    kept = Release(live, memory="256Mi")  # over the limits of 0.5.0
+    kept = Release(live, memory="256Mi")  # over the limits that the chart derives
     expect("an upgrade lowers no maxmemory, but warns", ("maxmemory 170mb" in kept.directives, "WARNING" in kept.notes), (True, True))
     expect("less memory lowers it", "maxmemory 589mb" in Release(default.as_live(), memory="1Gi").directives, True)
 
@@ -276,10 +274,9 @@ def test_cache(default):
     expect("a cache", ("volumeClaimTemplates" in release["StatefulSet"]["spec"], {"appendonly no", 'save ""'} <= {*release.directives},
                        {"name": "data", "emptyDir": {}} in release.pods["StatefulSet"]["volumes"]), (False, True, True))
     evicting = Release(drainAllowsEviction=True)
-    expect("only the drain may evict keys, on request, and if the image has that option",
-           ["--allow-eviction" in item.run_script(key, {}, tool).stdout.split() for item, key, tool in (
-               (evicting, "Job-drain", BINARY), (evicting, "Job-drain", OLD_TOOL), (evicting, "Deployment-keeper", BINARY),
-               (release, "Job-drain", BINARY))], [True, False, False, False])
+    expect("only the drain may evict keys, on request",
+           ["--allow-eviction" in item.arguments(key) for item, key in (
+               (evicting, "Job-drain"), (evicting, "Deployment-keeper"), (release, "Job-drain"))], [True, False, False])
     refused("needs replicas", replicas=0, **cache)
     refused("needs replicas=2 for a single shard", shards=1, **cache)
     refused("syncReplication needs storage.enabled", syncReplication=True, **cache)
@@ -358,6 +355,11 @@ def test_upgrades(default):
     expect("each installation has its own password", Release()["Secret"] == default["Secret"], False)
     refused("cannot change tls.enabled", live, tls={"enabled": True})
     refused("Lower `shards` in one upgrade", live, shards=2, replicas=2)
+    for level in 7.0, "7.0":
+        refused("7.0 was removed", live, directives={"redis-compatibility": level})
+    old = copy.deepcopy(live)
+    del old["StatefulSet"][NAME]["metadata"]["labels"]
+    refused("Upgrade it to 0.6.0 first", old)
     stopped = copy.deepcopy(live)
     stopped["StatefulSet"][NAME]["spec"]["replicas"] = 0
     for values in {"replicas": 0}, {"shards": 2}:
@@ -494,7 +496,7 @@ def pod_metadata(item):
 
 
 def test_labels(default):
-    """The selectors and the claims are immutable, so they keep the one label of 0.5.0."""
+    """The selectors and the claims are immutable, so they keep their one label."""
     release = Release(commonLabels={"team": "on"}, commonAnnotations={"owner": TEXT}, podLabels={"tier": "1000000"},
                       keeperLabels={"tier": "tool"}, metrics={"operator": True, "labels": {"release": "monitor"}},
                       tls={"enabled": True}, image={"tag": "1.10@sha256:" + "0" * 64})
@@ -563,7 +565,8 @@ def test_security_contexts():
 
 
 def test_reused_values(default):
-    """`helm upgrade --reuse-values` replaces the chart's defaults with those of the deployed chart, here of 0.5.0."""
+    """`helm upgrade --reuse-values` replaces the chart's defaults with those of the deployed chart, which can be those of any
+    earlier one."""
     known = ("image shards syncReplication memory lcores cpu storage directives filesSecret passwordSecret clusterSecret tls "
              "failureDomain zones network metrics networkPolicy keeperConnectsOnly drainDeadlineSeconds minReadySeconds "
              "podManagementPolicy podAnnotations keeperAnnotations nodeSelector tolerations priorityClassName runtimeClassName")
@@ -573,7 +576,7 @@ def test_reused_values(default):
 
 
 def test_examples():
-    """They are current, and have the immutable fields, the Secrets and the data directory that they had in 0.4.0."""
+    """They are current, and have the immutable fields, the Secrets and the data directory of the previous release."""
     subprocess.run([ROOT / "scripts/kubernetes-examples", "--check"], check=True, stderr=subprocess.STDOUT)
     for path, policy, count, size in (("container/kubernetes-cluster.yaml", "Parallel", 6, "5Gi"),
                                       ("kubernetes.yaml", "OrderedReady", 3, "20Gi")):
@@ -593,7 +596,7 @@ def test_examples():
                 {"secretKeyRef": {"name": "slotwire", "key": "password"}} in [item["valueFrom"] for item in node["env"]],
                 {"name": "data", "mountPath": "/var/lib/slotwire"} in node["volumeMounts"]), (True, True, True))
         keeper = objects["Deployment", "slotwire-keeper"]["template"]["spec"]["containers"][0]["args"]
-        expect("the keeper moves no slots and changes no roles, as in 0.4.0", "--connect-only" in keeper, True)
+        expect("the keeper moves no slots and changes no roles", "--connect-only" in keeper, True)
         expect("pods that start in order cannot wait for the cluster",
                node["readinessProbe"]["httpGet"]["path"] == "/readyz/local", policy == "OrderedReady")
 

@@ -167,7 +167,7 @@ def test_exchanged_addresses(pods):
     expect("the replica's keys", {*call(pods[replica.name], "KEYS", "*")}, keys)
     pods.start(numbers)
     pods.publish()
-    # The keeper of Compose, and of the example of 0.4.0.
+    # The keeper of Compose, and of the examples.
     pod_start(pods.image, KEEPER, "keeper", 101, ["slotwire-cluster-keeper", "1", *map(host_name, NAMES)])
     pods.wait_until_ready()
     pods.expect_keys()

@@ -5,9 +5,9 @@
 #   openssl rand -hex 32 | kubectl create secret generic slotwire-bus --from-file=secret=/dev/stdin
 #
 # FILE must not end with a newline, which would become part of the password.
-# The keeper only creates the cluster and reconnects its nodes, as in 0.4.0. Without its --connect-only, it also replaces
+# The keeper only creates the cluster and reconnects its nodes. Without its --connect-only, it also replaces
 # lost nodes, adds new ones, separates the copies of a shard and evens out the slots.
-# Over 0.4.0, first follow docs/operations/upgrading.md: this file resets the number of pods, without draining any.
+# Repeat your edits before you apply it over an installation: this file resets the number of pods, without draining any.
 passwordSecret: slotwire
 clusterSecret: slotwire-bus
 metrics: {alerts: false}

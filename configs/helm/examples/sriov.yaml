@@ -3,7 +3,7 @@
 # In metrics-allow, list the subnets of the machines, the pods and the scrapers. The readiness probe fails otherwise.
 # The key "password" of the Secret "slotwire" is the password, and the key "secret" of "slotwire-bus" the cluster secret.
 # The keeper adds no nodes. Before you remove its --connect-only, set --replicas to your replicas per shard.
-# Over 0.4.0, first follow docs/operations/upgrading.md: this file resets the number of pods, without draining any.
+# Repeat your edits before you apply it over an installation: this file resets the number of pods, without draining any.
 passwordSecret: slotwire
 clusterSecret: slotwire-bus
 metrics: {alerts: false}

@@ -67,7 +67,7 @@ drainDeadlineSeconds: 270
 drainAllowsEviction: false
 # A rollout must wait until the cached DNS record of a restarted pod has expired.
 minReadySeconds: 35
-# OrderedReady is for the SR-IOV example of 0.4.0. Its rollouts do not wait for replicas to synchronise.
+# OrderedReady is for the SR-IOV example. Its rollouts do not wait for replicas to synchronise.
 podManagementPolicy: Parallel
 
 # For all objects. Changing the name of an installed release creates another cluster.

@@ -8,7 +8,7 @@
 {{- end }}
 
 {{/* Returns the text of one word of a directive, or nothing if it cannot be known. Takes the directive's name, the word's
-     position and its value. YAML has already converted an unquoted on, yes or y to true, 7.0 to 7, and 0770 to 504. */}}
+     position and its value. YAML has already converted an unquoted on, yes or y to true, and 0770 to 504. */}}
 {{- define "slotwire.restoredWord" -}}
 {{- $texts := "^(.*(file|filename|dirname|-dir|-pass|-password|-name|nodename|-network|-ident|-ip|-ipv[46])|(master|primary|site-)user|unixsocket(group)?|nic-fault|gateway6?|mac|file-prefix|tls-(protocols|ciphers|ciphersuites)|notify-keyspace-events|rename-command|include)$" }}
 {{- $isText := or (regexMatch $texts .name) (and (eq .name "user") (eq .position 0)) }}
@@ -23,7 +23,6 @@
 {{- else if and $isText (not (regexMatch "^-?[0-9]+$" $word)) }}
 {{- /* An octal number of three digits is at most 511. */}}
 {{- else if and (eq .name "unixsocketperm") (not (regexMatch "^(0|[67]..)$" $word)) }}
-{{- else if eq .name "redis-compatibility" }}{{ regexReplaceAll "^([0-9]+)$" $word "${1}.0" }}
 {{- else }}{{ $word }}
 {{- end }}
 {{- end }}
@@ -75,6 +74,9 @@
     "cluster-arbiter" "cluster-secret-file" "cluster-announce-ip" "cluster-announce-hostname" }}
 {{- range $name, $value := .Values.directives }}
 {{- if has $name $reserved }}{{ fail (printf "directives.%s cannot be set, because the chart's objects depend on it" $name) }}{{ end }}
+{{- if and (eq $name "redis-compatibility") (has (toString $value) (list "7" "7.0")) }}
+{{- fail "redis-compatibility 7.0 was removed after 0.6.0. Check that your clients accept the replies of Redis 7.4, then delete the directive" }}
+{{- end }}
 {{- $all = set $all $name $value }}
 {{- end }}
 {{- if .Values.syncReplication }}

@@ -181,27 +181,25 @@ containers:
     {{- include "slotwire.toolContainer" . | nindent 4 }}
     {{- if .isFirst }}
       - {name: DEPLOYED_PODS, valueFrom: {configMapKeyRef: {name: {{ include "slotwire.name" .root }}, key: pods, optional: true}}}
-    {{- end }}
-    {{- if $movesData }}
     command:
       - sh
       - -c
       - |
-        {{- if .isFirst }}
         if [ "${DEPLOYED_PODS:-0}" -le {{ include "slotwire.podCount" .root }} ]; then
           echo "No pod is being removed: the ConfigMap {{ include "slotwire.name" .root }} in this namespace has ${DEPLOYED_PODS:-no} pods."
           exit {{ ternary 1 0 .root.Release.IsUpgrade }}
         fi
-        {{- end }}
-        # An image of 0.5 has neither these options nor the checks that they waive.
-        for option in --allow-mismatch{{ if .allowsEviction }} --allow-eviction{{ end }}; do
-          if slotwire cluster --help | grep -q -e "$option"; then set -- "$@" "$option"; fi
-        done
         exec "$@"
       - sh
     {{- end }}
     args:
       {{- concat (list "slotwire" "cluster") .command | toYaml | nindent 6 }}
+      {{- if $movesData }}
+      - --allow-mismatch
+      {{- end }}
+      {{- if .allowsEviction }}
+      - --allow-eviction
+      {{- end }}
       {{- include "slotwire.members" .root | trim | nindent 6 }}
       {{- if $values.tls.enabled }}
       {{- list "--cacert" "/etc/slotwire-tls/ca.crt" "--cert" "/etc/slotwire-tls/tls.crt" "--key" "/etc/slotwire-tls/tls.key" | toYaml | nindent 6 }}

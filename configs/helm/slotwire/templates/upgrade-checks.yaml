@@ -1,6 +1,9 @@
 {{- /* Refuses the changes that a running cluster cannot follow. It renders no object. A rollback renders nothing,
      so rollback-checks.yaml repeats these checks. */}}
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace (include "slotwire.name" .) }}
+{{- if not (dig "labels" "app.kubernetes.io/component" "" .metadata) }}
+{{- fail "The deployed chart is older than 0.6.0. Upgrade it to 0.6.0 first" }}
+{{- end }}
 {{- $hasTls := false }}
 {{- range .spec.template.spec.volumes }}{{ $hasTls = or $hasTls (eq .name "tls") }}{{ end }}
 {{- if ne $hasTls $.Values.tls.enabled }}
