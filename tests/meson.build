@@ -47,26 +47,16 @@ if is_variable('launcher')
   test('package/service_vm', files('package/service_vm.sh'), suite: 'package', timeout: 7200, is_parallel: false)
   test('package/shared_vm', files('package/shared_vm.sh'), suite: 'package', timeout: 7200, is_parallel: false)
 endif
-# Each builds an earlier release, and the tests of one release share that build.
-synchronous = 'sync-replication yes;min-sync-replicas 0;appendfsync always'
-foreach name, args : {
-  '': ['b852728'],
-  '_sync': ['9c19073', synchronous],
-  '_66fc518': ['66fc518', '', 'shards'],
-  '_66fc518_arbiter': ['66fc518', synchronous, 'arbiter'],
-  '_94e635a': ['94e635a', 'redis-compatibility 7.4;aof-write-before-reply yes', 'shards'],
-  '_94e635a_arbiter': ['94e635a', synchronous, 'arbiter'],
-  '_94e635a_standby': ['94e635a', '', 'standby'],
-  '_9390eec': ['9390eec', 'redis-compatibility 7.4;aof-write-before-reply yes', 'shards'],
-  '_9390eec_arbiter': ['9390eec', synchronous, 'arbiter'],
-  '_9390eec_sites': ['9390eec', '', 'sites'],
-  '_14d94ecb': ['14d94ecb', 'redis-compatibility 7.4;aof-write-before-reply yes', 'shards'],
-  '_14d94ecb_arbiter': ['14d94ecb', synchronous, 'arbiter'],
-  '_14d94ecb_sites': ['14d94ecb', '', 'sites'],
-  '_14d94ecb_standby': ['14d94ecb', '', 'standby'],
+# They share one build of the previous release. A node of 0.6.0 without redis-compatibility has level 7.0.
+synchronous = 'redis-compatibility 7.4;sync-replication yes;min-sync-replicas 0;appendfsync always'
+foreach shape, directives : {
+  'shards': 'redis-compatibility 7.4;aof-write-before-reply yes',
+  'arbiter': synchronous,
+  'sites': 'redis-compatibility 7.4',
+  'standby': 'redis-compatibility 7.4',
 }
-  test('package/rolling_upgrade' + name, files('package/rolling_upgrade.sh'), args: args, suite: 'package', env: tests_env,
-    timeout: 1800, is_parallel: false, depends: slotwire)
+  test('package/rolling_upgrade_' + shape, files('package/rolling_upgrade.sh'), args: [shape, directives], suite: 'package',
+    env: tests_env, timeout: 1800, is_parallel: false, depends: slotwire)
 endforeach
 
 # Without hiredis, the disablers remove two tests, and interop/cluster_writes omits that client.

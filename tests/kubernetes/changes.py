@@ -13,7 +13,7 @@ from tests.kubernetes.writer import Writer
 from tests.lib.cluster import expect, within
 
 EXAMPLE = ROOT / "configs/container/kubernetes-cluster.yaml"
-RELEASED_CHART = "14d94ecb"  # 0.5.0
+RELEASED_CHART = "92be9943"  # 0.6.0
 
 
 def identities(nodes):
@@ -106,9 +106,7 @@ def upgrade_chart(kubernetes):
         site.install({"minReadySeconds": 0}, source / CHART.relative_to(ROOT))
         before = state()
         with undisturbed(site, "upgrades from the last chart, and a rollback"):
-            for change, labelled in ((lambda: site.helm("upgrade", NAME, CHART, "--reuse-values", "--wait", TIMEOUT), 6),
-                                     (lambda: site.rollback(1), 0), (lambda: site.upgrade({}), 6)):
+            for change in (lambda: site.helm("upgrade", NAME, CHART, "--reuse-values", "--wait", TIMEOUT),
+                           lambda: site.rollback(1), lambda: site.upgrade({})):
                 change()
                 expect("the shards and maxmemory", state(), before)
-                pods = site.get("pods", "--selector=app.kubernetes.io/component=node")["items"]
-                expect("the pods with the new chart's labels", len(pods), labelled)

@@ -13,7 +13,6 @@
 
 [ "${SLOTWIRE_OWN_MOUNTS:-}" = 1 ] || SLOTWIRE_OWN_MOUNTS=1 exec unshare --mount --propagation private "$0" "$@"
 images=$1 kind=$2
-release=9390eec # 0.4.0
 # The package is installed once and deleted, so compression would only take time.
 export DPKG_DEB_COMPRESSOR_TYPE=none
 
@@ -25,7 +24,7 @@ current_inputs() {
 }
 
 released_inputs() {
-  echo $release
+  echo "$previous_release"
   [ -z "${SLOTWIRE_OLD_BINARY:-}" ] || cksum "$SLOTWIRE_OLD_BINARY"
 }
 
@@ -36,17 +35,9 @@ prepare_current() {
 }
 
 prepare_released() {
-  local binary=${SLOTWIRE_OLD_BINARY:-}
-  source=$root/build-package/$release
-  release_can_be_built $release || exit 77
-  if [ -z "$binary" ]; then
-    release_build $release main/slotwire bench/slotwire-loadgen
-    binary=$source/build/main/slotwire
-  else
-    release_build $release build.ninja # for the sources
-  fi
-  SLOTWIRE_BINARY=$binary with_debian_tools "$source/scripts/package" "$work/package"
-  mv "$work"/package/*.deb "$work/slotwire.deb"
+  source=$release_source
+  release_can_be_built || exit 77
+  SLOTWIRE_OLD_PACKAGE='' previous_package "$work/slotwire.deb"
   cp "$source/configs/container/kubernetes-cluster.yaml" "$images/released.yaml"
 }
 

@@ -134,16 +134,15 @@ inside dpkg --purge slotwire >> "$work/remove.log" 2>&1 || fail "dpkg --purge fa
 [ -z "$(files)" ] || fail "files remain after the purge: $(files)"
 
 umount -l "$tree/proc" "$tree/sys" # the container mounts its own
-inside apt-get install -y --no-install-recommends systemd logrotate "${previous_needs[@]}" >> "$work/apt.log" 2>&1 ||
-  fail "apt-get install"
+inside apt-get install -y --no-install-recommends systemd logrotate >> "$work/apt.log" 2>&1 || fail "apt-get install"
 previous_package "$tree/previous.deb"
-recent_package "$tree/recent.deb"
 container_start
 if [ -e "$tree/previous.deb" ]; then
-  test_upgrades_as_root
-  test_default_upgrade
+  test_upgrade
+  test_upgrade_of_level_7_0
+  test_upgrade_of_invalid_file
+  test_upgrade_as_root
 fi
-[ ! -e "$tree/recent.deb" ] || test_recent_upgrade
 test_new_installation
 test_logrotate
 test_template

@@ -1,10 +1,10 @@
 #!/usr/bin/env python3
-"""rolling_upgrade.py OLD NEW [SHAPE]: follows docs/operations/upgrading.md from one executable to the other and back,
+"""rolling_upgrade.py OLD NEW SHAPE: follows docs/operations/upgrading.md from one executable to the other and back,
 while a client writes to every shard. After each step, every copy must have all acknowledged writes.
 
-Runs inside a lab in cluster mode, whose nodes were started from OLD. The shapes are:
-  plain    three shards of two nodes, with only what 0.1.0 supports
-  shards   the same, with an ACL file and the data of upgrade_data.py, as in all following shapes
+Runs inside a lab in cluster mode, whose nodes were started from OLD. They get an ACL file, a cluster secret and the data
+of upgrade_data.py. The shapes are:
+  shards   three shards of two nodes
   arbiter  one shard of two nodes, and an arbiter
   standby  one shard of two nodes, and a standby of that size
   sites    the same; while their versions differ, each site follows the other one and reconciles with it"""
@@ -17,7 +17,7 @@ import sys
 import threading
 import time
 
-from tests.lib.cluster import SLOTS, Node, Ours, all_ok, end_with, expect, ok, promote, slot_owners, key_slot, tool_ok, within
+from tests.lib.cluster import SLOTS, Node, Ours, all_ok, end_with, expect, ok, promote, slot_owners, key_slot, within
 from tests.lib.resp import Client, Closed, Error
 from tests.package import upgrade_data
 
@@ -76,6 +76,17 @@ def await_rewrite(node):
     within(PATIENCE_S, "%r has rewritten its AOF" % node, lambda: idle.items() <= info(node).items())
 
 
+def scrub(primary):
+    """The versions of the primary and its replica differ, and must find their data equal."""
+    def result():
+        reply = primary.call("SCRUB", "STATUS")
+        return reply[reply.index(b"result") + 1]
+
+    ok(primary, "SCRUB", "START")
+    within(PATIENCE_S, "the scrub of %r ends" % primary, lambda: result() != b"running")
+    expect("the scrub of %r" % primary, result(), b"clean")
+
+
 def cluster_tool(binary, *words):
     return subprocess.run([binary, "cluster", *map(str, words)], stdin=subprocess.DEVNULL, check=False).returncode == 0
 
@@ -86,15 +97,14 @@ def shard_of(key, nodes):
     return primary, next(n for n in nodes if replicates(n, primary))
 
 
-def enable_features(node, with_secret):
+def enable_features(node):
     node.stop()
     node.append("users.acl", "user default on nopass ~* &* +@all", "user reader on >password %R~* +@read -keys")
     node.append("slotwire.conf", "aclfile %s" % node.file("users.acl"), "cluster-databases 2", "list-compress-depth 1",
                 "repl-backlog-size 16mb")
-    if with_secret:
-        node.append("secret", "0123456789abcdef" * 2)
-        node.file("secret").chmod(0o600)
-        node.append("slotwire.conf", "cluster-secret-file %s" % node.file("secret"))
+    node.append("secret", "0123456789abcdef" * 2)
+    node.file("secret").chmod(0o600)
+    node.append("slotwire.conf", "cluster-secret-file %s" % node.file("secret"))
     node.start()
 
 
@@ -112,8 +122,6 @@ class Deployment:
         self.old, self.shape, self.steps = old, shape, 0
         self.nodes = [Ours(1 + i) for i in range({"arbiter": 3, "standby": 4, "sites": 4}.get(shape, 6))]
         self.sites = [self.nodes[:2], self.nodes[2:]] if len(self.nodes) == 4 else [self.nodes]  # the active one first
-        # JSON, Bloom filters and the cluster secret came with the same release.
-        self.modules = self.nodes[0].call("CONFIG", "GET", "cluster-secret-file") != []
         self.synchronous = b"yes" in self.nodes[0].call("CONFIG", "GET", "sync-replication")
         self.saved_files, self.data = {}, {}
         self.create()
@@ -123,18 +131,13 @@ class Deployment:
         for writer in self.writers:
             writer.start()
             writer.await_progress()
-            if shape != "plain":
-                primary = shard_of(writer.key, self.sites[0])[0]
-                upgrade_data.fill(primary, writer.key, self.modules)
-                self.data[writer.key] = upgrade_data.read(primary, writer.key, self.modules)
+            primary = shard_of(writer.key, self.sites[0])[0]
+            upgrade_data.fill(primary, writer.key)
+            self.data[writer.key] = upgrade_data.read(primary, writer.key)
 
     def create(self):
-        if self.shape == "plain":
-            tool_ok("create", *self.nodes, "--cluster-replicas", 1, "--cluster-yes")
-            all_ok(self.nodes, PATIENCE_S)
-            return
         for node in self.nodes:
-            enable_features(node, self.modules)
+            enable_features(node)
         for site in self.sites:
             expect("create", cluster_tool(self.old, "create", *site, "--yes", "--force"), True)
             all_ok(site, PATIENCE_S)
@@ -147,11 +150,10 @@ class Deployment:
 
     def restart(self, node, binary, empty=False):
         if binary == self.old:
-            for name, content in self.saved_files.get(node, {}).items():
+            for name, content in self.saved_files[node].items():
                 node.file(name).write_bytes(content)
             await_rewrite(node)
-        if self.saved_files:
-            subprocess.run([binary, "--test-config", node.file("slotwire.conf")], stdout=subprocess.DEVNULL, check=True)
+        subprocess.run([binary, "--test-config", node.file("slotwire.conf")], stdout=subprocess.DEVNULL, check=True)
         node.stop()
         if empty:
             shutil.rmtree(node.file("appendonlydir"))
@@ -169,10 +171,9 @@ class Deployment:
             node.call("READONLY")
             within(PATIENCE_S, "%r has caught up" % node, lambda n=node: n.call("SISMEMBER", writer.key, later) == 1)
             expect("lost writes on %r" % node, wanted - set(node.call("SMEMBERS", writer.key)), set())
-            if self.data:
-                verify_user(node)
-                for what, reply in upgrade_data.read(node, writer.key, self.modules).items():
-                    expect("%r on %r" % (what, node), reply, self.data[writer.key][what])
+            verify_user(node)
+            for what, reply in upgrade_data.read(node, writer.key).items():
+                expect("%r on %r" % (what, node), reply, self.data[writer.key][what])
 
     def settle(self, writer, replica, primary, site):
         await_replica(replica, primary, site)
@@ -180,23 +181,24 @@ class Deployment:
             within(PATIENCE_S, "%r is in sync" % replica, lambda: info(replica)["sync_replication_state"] == "in-sync")
         writer.await_progress()
         self.verify(writer)
-        if self.data:
-            self.steps += 1
-            source = shard_of(writer.key, self.sites[0])[0]
-            upgrade_data.change(source, writer.key, self.modules, self.steps)
-            self.data[writer.key] = upgrade_data.read(source, writer.key, self.modules)
-            self.verify(writer)
+        self.steps += 1
+        source = shard_of(writer.key, self.sites[0])[0]
+        upgrade_data.change(source, writer.key, self.steps)
+        self.data[writer.key] = upgrade_data.read(source, writer.key)
+        self.verify(writer)
 
     def change_shard(self, writer, site, binary):
         primary, replica = shard_of(writer.key, site)
         # One replica starts empty, so that the versions also exchange a full resync by slot.
         self.restart(replica, binary, empty=self.shape == "shards" and writer is self.writers[0])
         self.settle(writer, replica, primary, site)
+        scrub(primary)
         promote(replica)
         self.settle(writer, primary, replica, site)
-        if self.data:  # so that the other version also loads a base with the data
-            within(PATIENCE_S, "a rewrite starts", lambda: not isinstance(primary.call("BGREWRITEAOF"), Error))
-            await_rewrite(primary)
+        scrub(replica)
+        # The other version also has to load a base with the data.
+        within(PATIENCE_S, "a rewrite starts", lambda: not isinstance(primary.call("BGREWRITEAOF"), Error))
+        await_rewrite(primary)
         self.restart(primary, binary)
         self.settle(writer, primary, replica, site)
 
@@ -235,16 +237,15 @@ class Deployment:
         if self.shape == "arbiter":
             self.restart(self.nodes[2], binary)
             all_ok(self.nodes, PATIENCE_S)
-        if self.shape != "plain":
-            command = "site-status" if len(self.sites) > 1 else "check"
-            within(PATIENCE_S, "%s succeeds" % command, lambda: cluster_tool(binary, command, self.sites[-1][0]))
+        command = "site-status" if len(self.sites) > 1 else "check"
+        within(PATIENCE_S, "%s succeeds" % command, lambda: cluster_tool(binary, command, self.sites[-1][0]))
         for writer in self.writers:
             self.verify(writer)
 
 
 def main():
-    old, new, *shape = sys.argv[1:]
-    deployment = Deployment(old, *shape or ["plain"])
+    old, new, shape = sys.argv[1:]
+    deployment = Deployment(old, shape)
     for name, binary in ("upgrade", new), ("rollback", old):
         deployment.change_to(binary)
         print("%s: %d acknowledged writes, none lost" % (name, sum(w.acknowledged for w in deployment.writers)), flush=True)

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# rolling_upgrade.sh RELEASE [DIRECTIVES [SHAPE]]: upgrades a cluster of that commit node by node under writes, and rolls
+# rolling_upgrade.sh SHAPE [DIRECTIVES]: upgrades a cluster of the previous release node by node under writes, and rolls
 # it back. rolling_upgrade.py lists the shapes. The release is built from the git history, unless SLOTWIRE_OLD_BINARY
 # names its executable.
 # shellcheck source=scripts/lib.sh disable=SC2154
@@ -7,12 +7,12 @@
 # shellcheck source=tests/package/packages.sh
 . "$root/tests/package/packages.sh"
 
-release=$1 shape=${3:-plain} nodes=6
+shape=$1 nodes=6
 old=${SLOTWIRE_OLD_BINARY:-}
 if [ -z "$old" ]; then
-  release_can_be_built "$release" || exit 77
-  release_build "$release" main/slotwire
-  old=$root/build-package/$release/build/main/slotwire
+  release_can_be_built || exit 77
+  release_build main/slotwire
+  old=$release_source/build/main/slotwire
 fi
 case $shape in
   arbiter) nodes=3 && export SLOTWIRE_EXTRA_3='cluster-arbiter yes;sync-replication no;appendonly no' ;;

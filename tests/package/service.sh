@@ -2,7 +2,6 @@
 # Tests of the service on a disposable system that systemd has booted. The caller provides:
 #   on_system COMMAND...   runs a command there
 #   $tree                  the path of its root directory, which has current.deb and, for the upgrades, previous.deb
-#                          and recent.deb
 #   $work, fail MESSAGE    a directory for logs, and the way to exit
 #   $slowdown              a factor for all time limits
 
@@ -26,68 +25,64 @@ install_anew() {
   on_system dpkg --install "$1" &>> "$work/service.log" || fail "$1 cannot be installed"
 }
 
-# upgrade_from_old DIRECTIVE [COMMAND]: runs the previous release with this additional directive, after the shell
-# command. Then stores a key, and upgrades.
-upgrade_from_old() {
+# run_previous COMMAND: starts the previous release after that shell command, and stores a key.
+run_previous() {
   install_anew /previous.deb
-  [ -z "$1" ] || echo "$1" >> "$tree/etc/slotwire/slotwire.conf"
-  on_system sh -c "${2:-true}"
+  on_system sh -c "$1"
   on_system sh -c 'systemctl daemon-reload && systemctl start slotwire' || fail "the old service does not start"
-  [ "$(status_field Uid)" = 0 ] && [ "$(service_cli set written before)" = OK ] || fail "the old service does not serve"
-  [ "$(service_cli save)" = OK ] && [ "$(stat -c %u "$tree/var/lib/slotwire/dump.rdb")" = 0 ] || fail "root owns no data"
-  local before
-  before=$(main_pid)
-  on_system dpkg --force-confold --install /current.deb &>> "$work/service.log" || fail "the upgrade failed"
-  [ "$(main_pid)" != "$before" ] || fail "the upgrade did not restart the service"
-  [ "$(service_cli get written)" = before ] || fail "the upgraded service has lost its data"
+  [ "$(service_cli set written before)" = OK ] || fail "the old service does not serve"
 }
 
-test_upgrades_as_root() {
-  say "== an upgrade keeps root for a configuration that the sandbox would break"
-  upgrade_from_old "logfile /root/slotwire.log"
+install_over() { on_system dpkg --force-confold --install "/$1.deb" &>> "$work/service.log"; }
+
+# check_runs PACKAGE: the service runs that version, with the key.
+check_runs() {
+  local version
+  version=$(dpkg-deb -f "$tree/$1.deb" Version)
+  [[ $(service_cli info server) == *"slotwire_version:${version%%[-~]*}"* ]] || fail "the service does not run $version"
+  [ "$(service_cli get written)" = before ] || fail "$version has lost the data"
+}
+
+test_upgrade() {
+  say "== an upgrade, and the way back, keep the data and the configuration"
+  local package
+  run_previous 'echo "maxclients 777" >> /etc/slotwire/slotwire.conf'
+  for package in current previous; do
+    install_over $package || fail "$package.deb cannot be installed"
+    check_runs $package
+    is_unprivileged || fail "the service runs as user $(status_field Uid)"
+    [[ $(service_cli config get maxclients) == *777 ]] || fail "$package.deb has lost the configuration"
+  done
+}
+
+test_upgrade_of_level_7_0() {
+  say "== an upgrade refuses redis-compatibility 7.0, and restarts a node without that line"
+  run_previous 'sed -i "s/^redis-compatibility 7.4$/redis-compatibility 7.0/" /etc/slotwire/slotwire.conf'
+  ! install_over current || fail "the upgrade was not refused"
+  on_system systemctl restart slotwire
+  check_runs previous
+  sed -i '/^redis-compatibility/d' "$tree/etc/slotwire/slotwire.conf"
+  install_over current || fail "the upgrade failed"
+  check_runs current
+}
+
+test_upgrade_of_invalid_file() {
+  say "== an upgrade does not restart a node whose configuration the new version refuses"
+  run_previous 'echo "syslog-facility mail" >> /etc/slotwire/slotwire.conf'
+  install_over current || fail "the upgrade failed"
+  check_runs previous
+}
+
+test_upgrade_as_root() {
+  say "== a service that runs as root stays so in an upgrade, until setup-service --unprivileged"
+  run_previous "/usr/lib/slotwire/setup-service --root"
+  install_over current || fail "the upgrade failed"
+  check_runs current
   [ "$(status_field Uid)" = 0 ] || fail "the service no longer runs as root"
-  sed -i '$d' "$tree/etc/slotwire/slotwire.conf"
   on_system sh -c '/usr/lib/slotwire/setup-service --unprivileged && systemctl daemon-reload && systemctl restart slotwire'
   is_unprivileged && [ "$(service_cli get written)" = before ] || fail "setup-service --unprivileged"
   on_system sh -c '/usr/lib/slotwire/setup-service --root && systemctl daemon-reload && systemctl restart slotwire'
   [ "$(status_field Uid)" = 0 ] && [ "$(service_cli get written)" = before ] || fail "setup-service --root"
-
-  say "== an upgrade keeps root if a file belongs to another user"
-  upgrade_from_old "" "install -m 600 -o nobody /dev/null /etc/slotwire/key.pem"
-  [ "$(status_field Uid)" = 0 ] || fail "the service no longer runs as root"
-  rm "$tree/etc/slotwire/key.pem"
-}
-
-test_default_upgrade() {
-  say "== an upgrade of the default configuration moves the service and its data to the user slotwire"
-  upgrade_from_old ""
-  is_unprivileged || fail "the service runs as user $(status_field Uid)"
-  [ "$(service_cli set written after)" = OK ] && [ "$(service_cli save)" = OK ] || fail "the node cannot write its files"
-  [[ $(service_cli info server) = *redis_version:7.0.* ]] || fail "the upgrade has changed redis-compatibility"
-
-  say "== an upgraded installation can still add the host address after each start"
-  for _ in 1 2; do
-    on_system ip addr add 10.79.0.254/24 dev slotwire0 || fail "the TAP interface has become persistent"
-    [ "$(network_cli get written)" = after ] || fail "no reply through the TAP interface"
-    on_system systemctl restart slotwire
-  done
-}
-
-test_recent_upgrade() {
-  say "== an upgrade from a recent release, and the way back, keep the data and the configuration"
-  local package version writes=1
-  install_anew /recent.deb
-  echo "maxclients 777" >> "$tree/etc/slotwire/slotwire.conf"
-  on_system sh -c 'systemctl daemon-reload && systemctl start slotwire' || fail "the old service does not start"
-  [ "$(service_cli incr writes)" = $writes ] || fail "the old service does not serve"
-  for package in current recent; do
-    on_system dpkg --force-confold --install /$package.deb &>> "$work/service.log" || fail "$package.deb cannot be installed"
-    version=$(dpkg-deb -f "$tree/$package.deb" Version) writes=$((writes + 1))
-    [[ $(service_cli info server) == *"slotwire_version:${version%%[-~]*}"* ]] || fail "the service does not run $version"
-    is_unprivileged || fail "the service runs as user $(status_field Uid)"
-    [ "$(service_cli incr writes)" = $writes ] || fail "$version has lost the data"
-    [[ $(service_cli config get maxclients) == *777 ]] || fail "$version has lost the configuration"
-  done
 }
 
 # Checks the running service, whose port needs no capability.

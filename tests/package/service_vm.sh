@@ -13,7 +13,6 @@ if [ -z "${SLOTWIRE_IN_VM:-}" ]; then
   mkdir -p "$packages"
   current_package "$packages/current.deb"
   previous_package "$packages/previous.deb"
-  (cd "$packages" && apt-get download -qq "${previous_needs[@]}") # the guest has no network
   exec "$root/scripts/vm" systemd tests/package/service_vm.sh
 fi
 
@@ -57,12 +56,14 @@ check_pci_service() {
 }
 
 test_pci_upgrade() {
-  say "== an upgrade keeps root on a PCI device, and the manual's steps move the service to the user slotwire"
-  upgrade_from_old "" "sed -i 's/^nic .*/nic $SLOTWIRE_NIC/' /etc/slotwire/slotwire.conf"
-  [ "$(status_field Uid)" = 0 ] && [ "$(network_cli get written)" = before ] || fail "the service does not serve as root"
-  /usr/lib/slotwire/setup-service --unprivileged
+  say "== an upgrade keeps a service on a PCI device running"
+  install_anew /previous.deb
+  sed -i "s/^nic .*/nic $SLOTWIRE_NIC/" /etc/slotwire/slotwire.conf
   grant_device
-  systemctl restart slotwire || fail "the service does not start"
+  systemctl start slotwire || fail "the old service does not start"
+  [ "$(network_cli set written before)" = OK ] || fail "the old service does not serve"
+  install_over current || fail "the upgrade failed"
+  check_runs current
   check_pci_service
   revoke_device
 }
@@ -83,8 +84,7 @@ test_pci_installation() {
 }
 
 cp "$root"/build-package/vm/*.deb /
-dpkg --install /lib*.deb > "$work/service.log"
-[ ! -e /previous.deb ] || test_default_upgrade
+[ ! -e /previous.deb ] || test_upgrade
 test_new_installation
 test_watchdog
 

@@ -30,7 +30,7 @@ def members(size):
     return ["member-%d" % i + "x" * (i % 7 * i % 300) for i in range(size)]
 
 
-def fill(primary, tag, modules):
+def fill(primary, tag):
     for database, size in SIZES.items():
         names = members(size)
         fields = [word for i, name in enumerate(names) for word in (name, i)]
@@ -41,13 +41,12 @@ def fill(primary, tag, modules):
             ("HPEXPIREAT", "@ttls", YEAR_2100_MS, "FIELDS", len(names[::2]), *names[::2]),
             ("SADD", "@integers", *range(size)), ("ZADD", "@zset", *scores), ("RPUSH", "@list", *names),
             ("PFADD", "@hll", *range(3 * size)), *(("XADD", "@stream", "*", "name", name) for name in names[:300]),
-            ("XGROUP", "CREATE", "@stream", "group", 0)]
-        if modules:
-            commands += [("JSON.SET", "@json", "$", str(list(range(size)))), ("BF.MADD", "@bloom", *names)]
+            ("XGROUP", "CREATE", "@stream", "group", 0),
+            ("JSON.SET", "@json", "$", str(list(range(size)))), ("BF.MADD", "@bloom", *names)]
         run(primary, tag, database, commands)
 
 
-def change(primary, tag, modules, step):
+def change(primary, tag, step):
     """Includes writes whose result depends on the order of the elements in memory."""
     new = "new-%d" % step
     commands = [
@@ -57,9 +56,8 @@ def change(primary, tag, modules, step):
         ("SADD", "@integers", -step), ("ZINCRBY", "@zset", step / 3, new), ("ZPOPMAX", "@zset"),
         ("ZUNIONSTORE", "@union", 2, "@zset", "@set"), ("LSET", "@list", 2, new), ("RPOPLPUSH", "@list", "@list"),
         ("PFADD", "@hll", new), ("XADD", "@stream", "*", "name", new),
-        ("XREADGROUP", "GROUP", "group", new, "COUNT", 1, "STREAMS", "@stream", ">")]
-    if modules:
-        commands += [("JSON.ARRAPPEND", "@json", "$", step / 3), ("JSON.DEL", "@json", "$[1]"), ("BF.ADD", "@bloom", new)]
+        ("XREADGROUP", "GROUP", "group", new, "COUNT", 1, "STREAMS", "@stream", ">"),
+        ("JSON.ARRAPPEND", "@json", "$", step / 3), ("JSON.DEL", "@json", "$[1]"), ("BF.ADD", "@bloom", new)]
     for database in SIZES:
         run(primary, tag, database, commands)
 
@@ -69,7 +67,7 @@ def scores(reply):
     return list(zip(reply[::2], map(float, reply[1::2])))
 
 
-def read(node, tag, modules):
+def read(node, tag):
     """Returns the data in a form that does not depend on the version, by database and command."""
     found = {}
     for database, size in SIZES.items():
@@ -78,9 +76,8 @@ def read(node, tag, modules):
             ("HGETALL", "@ttls"), ("HPEXPIRETIME", "@ttls", "FIELDS", size, *members(size)), ("SMEMBERS", "@set"),
             ("SMEMBERS", "@integers"), ("ZRANGE", "@zset", 0, -1, "WITHSCORES"), ("ZRANGE", "@union", 0, -1, "WITHSCORES"),
             ("LRANGE", "@list", 0, -1), ("LRANGE", "@sorted", 0, -1), ("GET", "@hll"), ("XRANGE", "@stream", "-", "+"),
-            ("XPENDING", "@stream", "group"), ("XINFO", "GROUPS", "@stream")]
-        if modules:
-            commands += [("JSON.GET", "@json"), ("BF.CARD", "@bloom"), ("BF.MEXISTS", "@bloom", *members(2 * size))]
+            ("XPENDING", "@stream", "group"), ("XINFO", "GROUPS", "@stream"),
+            ("JSON.GET", "@json"), ("BF.CARD", "@bloom"), ("BF.MEXISTS", "@bloom", *members(2 * size))]
         for command, reply in zip(commands, run(node, tag, database, commands)):
             in_order = {"HGETALL": pairs, "SMEMBERS": sorted, "ZRANGE": scores}.get(command[0])
             found[(database, *command[:2])] = in_order(reply) if in_order else reply
