@@ -699,7 +699,7 @@ static void test_the_first_base_is_a_copy(void **state)
     file_write("dump.rdb", "backup");
     assert_string_equal(open_files(), "");
     assert_string_equal(content(BASE), "saved");
-    /* Version 0.1.0 created a hard link. */
+    /* Older versions created a hard link. */
     assert_int_equal(unlink(BASE) | link("dump.rdb", BASE), 0);
     assert_true(old_files_convert(test_worker(node, 0)->config, (char[AOF_ERROR_SIZE]){}));
     file_write("dump.rdb", "another");

@@ -3,7 +3,7 @@
  *
  * - 0.5.0 left <name>.outdated, with the path of the newer file, next to each file in a directory
  *   that was renamed under it. Such a file is refused.
- * - 0.1.0 created the first base of an AOF as a hard link to dbfilename. It becomes a copy.
+ * - The first base of an AOF could be a hard link to dbfilename. It becomes a copy.
  * - Releases up to 0.3.0 left an empty lock file, and skipped the commands of a Redis AOF that they
  *   could not execute. Their own writes depend on that. The lock file gets the name and size of the
  *   base, so their rules end with the next base.

@@ -313,7 +313,7 @@ static void arguments_read(int argc, char **argv, struct loadgen_options *o, str
     rows_apply(argc, argv, rows, count_of(rows), t);
 }
 
-/* Scripts for 0.3 may override a --command by repeating it. */
+/* Without a weight, a repeated --command overrides the earlier ones, as other options do. */
 static void commands_override(struct mix_plan *mix, const struct texts *t)
 {
     if (mix->command_count > 1 && !t->weighted && !t->each) {
