@@ -53,7 +53,7 @@ foreach shape, directives : {
   'shards': 'redis-compatibility 7.4;aof-write-before-reply yes',
   'arbiter': synchronous,
   'sites': 'redis-compatibility 7.4',
-  'standby': 'redis-compatibility 7.4',
+  'standby': '',
 }
   test('package/rolling_upgrade_' + shape, files('package/rolling_upgrade.sh'), args: [shape, directives], suite: 'package',
     env: tests_env, timeout: 1800, is_parallel: false, depends: slotwire)
