@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Sequence
 
 from scripts import test_builds as builds, test_plan as plan, test_rootless as rootless
+from scripts.history import changed_files, git, submitted_files
 from scripts.test_builds import ROOT
 from scripts.test_plan import Duration, Job, PlanError
 from scripts.test_pool import Pool, Result
@@ -26,35 +27,12 @@ DURATIONS_HEADER = """\
 # Rows have wall time and CPU time in seconds. "compile" is for 1 MB of source, and "link" for 100 programs.
 """
 LONG_SUITES = "check unit sim nodesim port lab conformance interop race sanitize fuzz debian13 package kubernetes vm".split()
-SUBMISSION_S = 4 * 3600
 COMMITS_WITHOUT_BASE = 20
 
 
 def rows(name: str) -> list[list[str]]:
     path = ROOT / "tests" / f"{name}.txt"
     return plan.parse_rows(path.read_text()) if path.exists() else []
-
-
-def git(*arguments: str) -> list[str]:
-    """Returns the lines of output, or none if there is no history."""
-    command = ["git", "-C", str(ROOT), "-c", "core.quotePath=false", *arguments]
-    # As root in a user's checkout, git would refuse to read it.
-    env = dict(os.environ, GIT_CONFIG_COUNT="1", GIT_CONFIG_KEY_0="safe.directory", GIT_CONFIG_VALUE_0=str(ROOT))
-    result = subprocess.run(command, env=env, capture_output=True, text=True) if shutil.which("git") else None
-    return [line for line in result.stdout.splitlines() if line] if result and result.returncode == 0 else []
-
-
-def changed_files(commits: str) -> list[str]:
-    return git("log", "--name-only", "--no-renames", "--format=", commits)
-
-
-def submitted_commits() -> str:
-    """Returns an argument for git log. A fresh clone has no record of its base, so the commit times decide there."""
-    for base in filter(None, (os.environ.get("SLOTWIRE_BASE"), "@{upstream}")):
-        if git("rev-list", "-1", f"{base}..HEAD"):
-            return f"{base}..HEAD"
-    newest_s = int("".join(git("log", "-1", "--format=%ct")) or SUBMISSION_S)
-    return f"--max-age={newest_s - SUBMISSION_S}"
 
 
 def show(title: str, jobs: Sequence[Job]) -> None:
@@ -198,9 +176,9 @@ class Run:
     def ci_plan(self) -> plan.CiPlan:
         known = self.full_pass and git("rev-parse", "--verify", self.full_pass + "^{commit}")
         since = f"{self.full_pass}..HEAD" if known else f"-{COMMITS_WITHOUT_BASE}"
-        submitted = git("diff", "--name-only", "HEAD") + changed_files(submitted_commits())
+        submitted = submitted_files()
         changes = plan.Changes(self.commit, submitted, changed_files(since))
-        print(f"the submitted change has {len(set(submitted))} files; {len(set(changes.earlier))} have changed",
+        print(f"the submitted change has {len(submitted)} files; {len(set(changes.earlier))} have changed",
               f"since the full pass on {self.full_pass[:8]}" if known else
               f"in the last {COMMITS_WITHOUT_BASE} commits; the history has no recorded full pass")
         full = plan.full_tier(self.catalog, self.lists)
