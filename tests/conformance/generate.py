@@ -6,6 +6,7 @@ from tests.conformance import generate_bits, generate_databases
 from tests.conformance import generate_geo, generate_sort
 from tests.conformance import generate_stream, generate_zset, oracle
 from tests.conformance.corrected import with_counterpart, with_equal_watch
+from tests.lib.cases import selected
 
 FAMILY_FILES = (generate_bits, generate_databases, generate_geo, generate_sort, generate_stream, generate_zset)
 KEYS = [b"k%d" % i for i in range(14)] + [b"{t}a", b"{t}b", b"{t}c", b"", b"\x00bin\xff\r\n", b"k" * 300]
@@ -29,7 +30,8 @@ class Generator:
             (16, self.set), (4, self.odd), (4, self.server))]
         self.families += [(w, functools.partial(f, self)) for file in FAMILY_FILES for w, f in file.FAMILIES]
         if only:
-            self.families = [(w, f) for w, f in self.families if getattr(f, "func", f).__name__ in only]
+            wanted = selected([getattr(f, "func", f) for _, f in self.families], only)
+            self.families = [(w, f) for w, f in self.families if getattr(f, "func", f) in wanted]
         self.total = sum(w for w, _ in self.families)
 
     # ---- arguments ----

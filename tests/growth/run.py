@@ -298,6 +298,8 @@ def main():
         selected = [case for case in candidates if re.search(args.only or "", case.line)]
         survey.measure_dimension(selected, dimension)
     node.close()
+    if not survey.curves:
+        problems.append(f"no case has been measured; --only is {args.only!r}")
     problems += [f"{label}: {error}" for label, error in survey.errors.items()]
     problems += growth_problems(survey.curves, dimensions, bool(args.only))
     for problem in problems:

@@ -20,6 +20,7 @@ import time
 import traceback
 
 from tests.lib import mock_nic
+from tests.lib.cases import selected
 from tests.lib.cluster import ROOT, Failed, Ours, all_ok, end_with, expect, within
 from tests.lib.dnsmasq import Dnsmasq
 from tests.lib.kernel_node import Host, Shared
@@ -536,8 +537,8 @@ def main():
         alerts = Alerts(prometheus)
         alerts.await_quiet(*NODES)
         with concurrent.futures.ThreadPoolExecutor() as pool:
-            groups = [pool.submit(faults, alerts) for faults in (local_faults, replication_faults, cluster_faults, site_faults)
-                      if faults.__name__ in sys.argv[1:] or not sys.argv[1:]]
+            groups = [pool.submit(faults, alerts)
+                      for faults in selected([local_faults, replication_faults, cluster_faults, site_faults])]
         failed = [group for group in groups if group.exception()]
         for group in failed[1:]:
             traceback.print_exception(group.exception())

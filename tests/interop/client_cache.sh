@@ -9,6 +9,7 @@ case ${1:-} in
     bash "$(dirname "$0")/make_cluster.sh" "${hosts[@]}"
     exec timeout 120 node "$NODE_MODULES/client_cache.mjs" "${hosts[@]}"
     ;;
+  ?*) echo "FAIL: no case is named $1"; exit 2 ;;
 esac
 . "$(dirname "$0")/packages.sh"
 export TEST_LAB=${TEST_LAB:-test-cache-$$}

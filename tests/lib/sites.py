@@ -1,8 +1,8 @@
 """Builds a new cluster from the lab's nodes for each case of a test."""
 import itertools
 import shutil
-import sys
 
+from tests.lib.cases import selected
 from tests.lib.cluster import Ours, end_with, within
 from tests.lib.cluster_cli import run
 
@@ -45,12 +45,11 @@ def is_primary(node):
 
 def run_cases(*cases):
     def main():
-        for case in cases:
-            if case.__name__ in sys.argv[1:] or not sys.argv[1:]:
-                print("==", case.__name__, flush=True)
-                for node in NODES:
-                    node.kill()
-                case()
+        for case in selected(cases):
+            print("==", case.__name__, flush=True)
+            for node in NODES:
+                node.kill()
+            case()
         for node in NODES:
             boot(node)
 

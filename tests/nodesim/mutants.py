@@ -14,6 +14,7 @@ import subprocess
 import sys
 import tempfile
 
+from tests.lib.cases import selected
 from tests.table import rows as table
 
 BUILD = pathlib.Path(sys.argv[1]).resolve()
@@ -123,8 +124,9 @@ def check_that_all_apply():
 
 def main():
     survivors = 0
+    tests = selected([test for test, *_ in MUTANTS], sys.argv[2:])
     for test, *mutant in MUTANTS:
-        if sys.argv[2:] not in ([], [test]):
+        if test not in tests:
             continue
         with tempfile.TemporaryDirectory() as directory:
             build(pathlib.Path(directory), *mutant)

@@ -81,7 +81,7 @@ static bool options_parse(int argc, char **argv, struct options *o)
             return false;
     }
     o->operations *= test_size(1, 40);
-    return argc % 2 == 1;
+    return argc % 2 == 1 && o->scenario < (int)scenario_count;
 }
 
 int main(int argc, char **argv)

@@ -15,8 +15,10 @@ import django.conf
 import redis
 from redis.exceptions import LockError
 
+from tests.lib.cases import variant
+
 HOST, PORT = sys.argv[1], int(sys.argv[2])
-CLUSTER = ["10.77.0.%d" % i for i in (1, 2, 3)] if sys.argv[3:] == ["cluster"] else []
+CLUSTER = ["10.77.0.%d" % i for i in (1, 2, 3)] if variant(sys.argv[3:], "cluster") else []
 PROCESSES, ROUNDS = 4, 50
 TAG = "{afps}"  # slot 0, the first that a reshard moves
 

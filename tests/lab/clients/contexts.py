@@ -309,6 +309,8 @@ def main():
     boot(kinds.TARGET, kinds.STANDALONE)
     table, values = table_read(kinds.TARGET), values_of(kinds.TARGET)
     expect("commands without an example", sorted(table.keys() - {name_of(e.command, table) for e in examples}), [])
+    if not any(" ".join(example.command).startswith(options.only) for example in examples):
+        raise Failed("no example starts with %r" % options.only)
     for name in options.kinds:
         walk = Walk(getattr(kinds, name), table, values)
         if walk.kind is kinds.cluster_primary:

@@ -4,10 +4,10 @@ that a replica has acknowledged is lost, and every replica ends with its primary
 
 Runs inside a laboratory with three nodes in cluster mode."""
 import os
-import sys
 import tempfile
 import time
 
+from tests.lib.cases import selected
 from tests.lib.cluster import (Failed, Ours, all_ok, check_clean, end_stock, end_with, expect, promote, stock_nodes, tool_ok,
                                within)
 from tests.lib.shard_writer import ShardWriter, tag_in
@@ -231,8 +231,9 @@ KINDS, STORIES = ("stock", "ours"), {"commanded": commanded, "restarted": restar
 
 def main():
     """Arguments: whose primaries, and which stories; none: all."""
-    kinds = [k for k in KINDS if k in sys.argv] or KINDS
-    stories = [s for name, s in STORIES.items() if name in sys.argv] or STORIES.values()
+    names = selected([*KINDS, *STORIES])
+    kinds = [k for k in KINDS if k in names] or KINDS
+    stories = [s for name, s in STORIES.items() if name in names] or STORIES.values()
     ours = [Ours(i) for i in (1, 2, 3)]
     for kind in kinds:
         # New Redis nodes, because CLUSTER RESET does not clear the time of the last election.

@@ -12,6 +12,7 @@ import threading
 
 from tests.lab.cluster import failure_domains
 from tests.lib import tls
+from tests.lib.cases import variant
 from tests.lib.cluster import (BINARY, SLOTS, STOCK_IP, Failed, Ours, Stock, all_ok, await_link, end_stock, end_with, expect,
                                slot_owners, slot_tags, stock_nodes, within)
 from tests.lib.resp import Client, Error
@@ -436,9 +437,12 @@ def with_valkey(directory):
 
 
 def main():
+    name = variant(sys.argv[1:], "valkey", "balance")
+    if name == "balance":
+        return balancing()
     with tempfile.TemporaryDirectory() as directory:
-        (with_valkey if sys.argv[1:] == ["valkey"] else with_slotwire)(directory)
+        (with_valkey if name == "valkey" else with_slotwire)(directory)
 
 
 if __name__ == "__main__":
-    end_with(balancing if sys.argv[1:] == ["balance"] else main)
+    end_with(main)

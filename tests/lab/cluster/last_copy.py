@@ -9,6 +9,7 @@ import sys
 import tempfile
 import time
 
+from tests.lib.cases import selected
 from tests.lib.cluster import STOCK_IP, Failed, Ours, Stock, end_stock, end_with, expect, within
 from tests.lib.resp import Closed
 from tests.lib.stock import ask, info
@@ -414,12 +415,11 @@ GROUPS = {"slotwire": (from_aof, from_rdb, two_copies, no_copy, deleted_key, cac
 def main():
     nodes = [Member(i) for i in (1, 2, 3)]
     with tempfile.TemporaryDirectory() as workdir:
-        for scenario in GROUPS[sys.argv[1]]:
-            if scenario.__name__ in sys.argv[2:] or len(sys.argv) == 2:
-                for node in nodes:
-                    node.kill()
-                scenario(nodes, workdir)
-                print("ok", scenario.__name__, flush=True)
+        for scenario in selected(GROUPS[sys.argv[1]], sys.argv[2:]):
+            for node in nodes:
+                node.kill()
+            scenario(nodes, workdir)
+            print("ok", scenario.__name__, flush=True)
     for node in nodes:  # with_lab expects running nodes
         node.fresh()
         node.starter.wait()

@@ -3,10 +3,10 @@
 must name the same primaries, and no further election may start. After the faults, the cluster must recover by itself.
 
 Runs in a lab with six nodes in cluster mode. The arguments select sequences by name."""
-import sys
 import time
 
 from tests.lib import partition
+from tests.lib.cases import selected
 from tests.lib.cluster import Ours, end_with, expect, slot_owners
 from tests.lib.lasting_cuts import FIRST_SLOTS, KEYS, SEQUENCES, Cluster, follows
 from tests.lib.resp import Error
@@ -42,9 +42,7 @@ def await_service(cluster, primaries):
 def main():
     cluster = Cluster([Ours(i) for i in range(1, 7)], dropping, PATIENCE_SECONDS, NO_TIMEOUT_MS)
     cluster.form()
-    for sequence in SEQUENCES:
-        if sys.argv[1:] and sequence.__name__ not in sys.argv[1:]:
-            continue
+    for sequence in selected(SEQUENCES):
         began = time.monotonic()
         successor = sequence(cluster)
         primaries = [successor if successor in shard else shard[0] for shard in cluster.shards]

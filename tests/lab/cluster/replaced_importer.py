@@ -4,9 +4,9 @@ When the links return, the elected node must keep the shard and its writes.
 
 Node IDs decide an ordinary epoch collision, so each case runs twice, with the roles exchanged.
 Runs in a lab with four nodes in cluster mode. The arguments select cases by name."""
-import sys
 
 from tests.lib import partition
+from tests.lib.cases import selected
 from tests.lib.cluster import Ours, all_agree, all_ok, end_with, expect, key_slot, ok, slot_owners, within
 from tests.lib.cluster_cli import run
 from tests.lib.lasting_cuts import follows, is_primary
@@ -17,10 +17,6 @@ NODES = FIRST, SOURCE, THIRD, SPARE = [Ours(i) for i in (1, 2, 3, 4)]
 KEY = b"{%s}" % tag_in(0, 5000)
 SLOT = 8000  # of the source, and empty
 PATIENCE_S = 60
-
-
-def is_selected(case):
-    return not sys.argv[1:] or case.__name__ in sys.argv[1:]
 
 
 def epoch(node):
@@ -112,13 +108,14 @@ def synchronous_outsider(primary, replica):
 
 
 def main():
+    cases = selected([healed, restarted, relayed, synchronous_outsider])
     run("create", FIRST, SOURCE, THIRD, "--replicas", 0, "--force", "--yes")
     for node in FIRST, SOURCE, THIRD:
         ok(SPARE, "CLUSTER", "MEET", node.host, node.port)
     all_ok(NODES, PATIENCE_S)
     old, new = FIRST, SPARE
     for case in healed, restarted, relayed:
-        if not is_selected(case):
+        if case not in cases:
             continue
         for _ in range(2):
             prepare(old, new)
@@ -129,7 +126,7 @@ def main():
             expect("the successor's role", is_primary(new), True)
             old, new = new, old
         print("ok   %s" % case.__name__, flush=True)
-    if is_selected(synchronous_outsider):
+    if synchronous_outsider in cases:
         synchronous_outsider(old, new)
 
 

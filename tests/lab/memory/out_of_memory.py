@@ -229,6 +229,7 @@ def main():
         if "jemalloc" not in maps.read():
             print("skipped: a sanitizer's allocator does not work under a data limit")
             return 77
+    expect("the arguments name a scenario", len(sys.argv) > 1, True)
     for scenario in sys.argv[1:]:
         print(scenario, flush=True)
         globals()[scenario]()

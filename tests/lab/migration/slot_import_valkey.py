@@ -11,6 +11,7 @@ import sys
 from tests.lab.migration.atomic_migration import (ABORTED, CANCELLED, KEPT, MOVED, OPTIONS, OWN, Valkey, expect_hidden,
                                                   expect_settled, fill, follow, form, keys_of, node_id, ranges_of, serves,
                                                   slot_of)
+from tests.lib.cases import variant
 from tests.lib.cluster import STOCK_IP, Ours, check_clean, end_with, expect, promote, within
 from tests.lib.contents import caught_up, contents, expect_equal, pairs
 from tests.lib.seed import default_seed
@@ -220,7 +221,7 @@ def with_valkey_replicas(rng):
 def main():
     seed = int(sys.argv[2]) if len(sys.argv) > 2 else default_seed()
     print("seed %d" % seed, flush=True)
-    if sys.argv[1] == "redis":
+    if variant(sys.argv[1:2], "redis", "valkey") == "redis":
         with_redis_replicas()
     else:
         with_valkey_replicas(random.Random(seed))

@@ -11,6 +11,7 @@ import subprocess
 import sys
 import threading
 
+from tests.lib.cases import variant
 from tests.lib.cluster import (Failed, Ours, all_agree, all_ok, await_link, check_clean, end_with, expect, key_slot, promote,
                                within)
 from tests.lib.contents import pairs
@@ -282,7 +283,7 @@ def main():
         shard.await_replica()
     all_agree(nodes, 60)
     fill(a)
-    if sys.argv[1:] == ["valkey-cli"]:
+    if variant(sys.argv[1:], "valkey-cli"):
         with_valkey_cli(a, b)
         return
     under_writes(a, b)

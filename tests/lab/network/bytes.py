@@ -9,6 +9,7 @@ import sys
 import threading
 import time
 
+from tests.lib.cases import variant
 from tests.lib.resp import Client
 
 CHUNK = 1 << 20
@@ -56,7 +57,7 @@ def main():
     for t in threads:
         t.join()
     print("%d MiB each way in %.1f s" % (megabytes, time.time() - start))
-    if "damaged" in sys.argv[3:]:
+    if variant(sys.argv[3:], "damaged"):
         here, there = damaged_here(), damaged_there(host)
         print("damaged segments dropped: %d by the kernel, %d by the node" % (here, there))
         if here == 0 or there == 0:

@@ -11,6 +11,7 @@ if [ $# = 0 ] || [ "$1" = replica ]; then
   export REPLICA=${1:-}
   exec "$here/../../lib/with_lab" 2 standalone "$0" inside
 fi
+[[ $1 == @(inside|run_keepalived) ]] || { echo "FAIL: no case is named $1"; exit 2; }
 
 # run_keepalived I: runs the keepalived of node I; the caller has created its namespaces.
 run_keepalived() {

@@ -41,4 +41,5 @@ tls-ca-cert-file $certificates/ca.crt" WITH_REDIS=7400 "$with_lab" 1 lcores "${r
     export LAB_UNCHECKED=1 SLOTWIRE_MOCK=ixgbe
     SLOTWIRE_EXTRA="mtu 9000" "$with_lab" 1 standalone python3 "$here/accept.py" mtu
     exec "$with_lab" 1 lcores "${run[@]}" ;;
+  *) echo "FAIL: no case is named $1"; exit 2 ;;
 esac

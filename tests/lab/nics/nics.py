@@ -5,6 +5,7 @@ import random
 import re
 import sys
 
+from tests.lib.cases import variant
 from tests.lib.resp import Client
 
 CONNECTIONS = 64  # on 4 lcores, one of them is left out once in 10 million times
@@ -30,7 +31,7 @@ def received():
     return int(fields["tcp_segments_in"])
 
 
-if sys.argv[3:] == ["lro"]:
+if variant(sys.argv[3:], "lro"):
     before = received()
     assert clients[0].call("SET", "large", data) == b"OK"
     segments = received() - before

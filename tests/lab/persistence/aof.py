@@ -8,13 +8,13 @@ import os
 import shutil
 import signal
 import subprocess
-import sys
 import threading
 import time
 
 from tests.lib import failing_allocator, held
 from tests.lib.aof_node import (FOLDER, HOST, LAB, NODE, check_folder, connect, lab, last_file, persistence, restart, rewrite,
                                 rewritten)
+from tests.lib.cases import selected
 from tests.lib.cluster import BINARY, Failed, Ours, await_link, end_with, expect, within
 from tests.lib.resp import Client, Closed
 from tests.lib.stock import Stock, info
@@ -556,11 +556,10 @@ def shared():
 def main():
     stories = [switched, hasty, ended, killed, grown, damaged, swapped, reloaded, synchronised, outdated, lost, shared, full,
                gap]
-    for story in stories:
-        if not sys.argv[1:] or story.__name__ in sys.argv[1:]:
-            start = time.monotonic()
-            story()
-            print("%s: %.1f s" % (story.__name__, time.monotonic() - start), flush=True)
+    for story in selected(stories):
+        start = time.monotonic()
+        story()
+        print("%s: %.1f s" % (story.__name__, time.monotonic() - start), flush=True)
 
 
 if __name__ == "__main__":

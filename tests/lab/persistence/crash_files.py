@@ -3,9 +3,9 @@
 import os
 import pathlib
 import subprocess
-import sys
 
 from tests.lib.aof_node import LAB, NODE, last_file
+from tests.lib.cases import selected
 from tests.lib.cluster import Ours, all_ok, end_with, expect, within
 from tests.lib.cluster_cli import run
 
@@ -107,10 +107,9 @@ def main():
     run("create", *NODES, "--replicas", 0, "--force", "--yes")
     expect("CONFIG SET", FIRST.call("CONFIG", "SET", "sync-replication", "yes"), b"OK")
     await_state(b"serving")
-    for step in unsynced_zeros, zeros_of_a_value, acknowledged_zeros, refusals, temporary_files, full_disk:
-        if step.__name__ in sys.argv[1:] or not sys.argv[1:]:
-            print(step.__name__, flush=True)
-            step()
+    for step in selected([unsynced_zeros, zeros_of_a_value, acknowledged_zeros, refusals, temporary_files, full_disk]):
+        print(step.__name__, flush=True)
+        step()
 
 
 end_with(main)

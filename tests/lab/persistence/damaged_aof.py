@@ -7,9 +7,9 @@ import pathlib
 import random
 import shutil
 import subprocess
-import sys
 
 from tests.lib.aof_node import FOLDER, LAB, NODE, connect, lab, rewrite, rewritten
+from tests.lib.cases import selected
 from tests.lib.cluster import end_with, expect
 from tests.lib.resp import encode
 from tests.lib.seed import default_seed
@@ -172,10 +172,9 @@ def main():
     lab("kill")
     with open(DIRECTORY / "slotwire.conf", "a", encoding="ascii") as file:
         file.write("appendonly yes\n")
-    for scenario in prefixes, conversions, corruptions, bounded_copies, full_disk, wrong_manifests, newer_base, imports:
-        if scenario.__name__ in sys.argv[1:] or not sys.argv[1:]:
-            print(scenario.__name__, flush=True)
-            scenario()
+    for scenario in selected([prefixes, conversions, corruptions, bounded_copies, full_disk, wrong_manifests, newer_base, imports]):
+        print(scenario.__name__, flush=True)
+        scenario()
     install({})
     lab("start")
 

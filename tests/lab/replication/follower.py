@@ -14,6 +14,7 @@ import threading
 import time
 
 from tests.lib import random_load
+from tests.lib.cases import selected
 from tests.lib.cluster import expect
 from tests.lib.resp import Client, Error
 from tests.lib.size import test_size
@@ -554,11 +555,10 @@ def main():
     parser.add_argument("--seconds", type=float, default=test_size(1, 3))
     parser.add_argument("--seed", type=int, default=1)
     args = parser.parse_args()
-    for story in [*STORIES, boot, misbehave]:
-        if story.__name__ in args.stories or (not args.stories and story in STORIES):
-            node = Client(*NODE)
-            story(node, args)
-            node.close()
+    for story in selected([*STORIES, boot, misbehave], args.stories) if args.stories else STORIES:
+        node = Client(*NODE)
+        story(node, args)
+        node.close()
 
 
 if __name__ == "__main__":

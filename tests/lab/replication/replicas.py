@@ -16,6 +16,7 @@ import tempfile
 import time
 
 from tests.lib import random_load
+from tests.lib.cases import selected
 from tests.lib.cluster import expect
 from tests.lib.contents import READ
 from tests.lib.resp import Client, Closed, Error, encode
@@ -630,11 +631,10 @@ def main():
     Load.everything = not args.plain
     node = Client(*NODE, timeout=60)
     node.call("CONFIG", "SET", "repl-diskless-sync-delay", 0)
-    for story in STORIES:
-        if story.__name__ in args.stories:
-            # The node hears of the end of an earlier story's replicas a moment after it.
-            wait_for("a node without replicas", lambda: anew(*NODE).get("connected_slaves") == "0")
-            story(node, args)
+    for story in selected(STORIES, args.stories):
+        # The node hears of the end of an earlier story's replicas a moment after it.
+        wait_for("a node without replicas", lambda: anew(*NODE).get("connected_slaves") == "0")
+        story(node, args)
     return 0
 
 

@@ -2,9 +2,9 @@
 """A member of the in-sync set boots from a disk snapshot that is too young for the shard's record to refute it. The
 other member has the later writes, and must lead. Arguments: the steps to run instead of all."""
 import os
-import sys
 import time
 
+from tests.lib.cases import selected
 from tests.lib.cluster import end_with, expect, promote, within
 from tests.lib.cluster_cli import AT_RISK, run
 from tests.lib.server_pair import ARBITER, SERVERS, SYNCHRONOUS, await_roles, create
@@ -99,13 +99,12 @@ def absent_replica(primary, replica):
 
 def main():
     create(*SYNCHRONOUS)
-    for step in (running_replica, both_restart, both_restart_after_rewrite, rolled_back_replica, no_failover,
-                 intact_primary, intact_primary, absent_replica):
-        if step.__name__ in sys.argv[1:] or not sys.argv[1:]:
-            print(step.__name__, flush=True)
-            roles = await_roles()
-            time.sleep(3)
-            step(*roles)
+    for step in selected([running_replica, both_restart, both_restart_after_rewrite, rolled_back_replica, no_failover,
+                          intact_primary, intact_primary, absent_replica]):
+        print(step.__name__, flush=True)
+        roles = await_roles()
+        time.sleep(3)
+        step(*roles)
 
 
 end_with(main)
