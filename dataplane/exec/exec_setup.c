@@ -59,6 +59,7 @@ bool exec_worker_new(struct worker *w)
         return false;
     e->blocking = blocking_new(work_start_handed);
     e->jobs = jobs_new();
+    TAILQ_INIT(&e->growing);
     e->gate = gate_new();
     e->slots_found = malloc(sizeof(*e->slots_found));
     e->lookups = malloc(COMMAND_PREFETCH_KEYS * sizeof(*e->lookups));

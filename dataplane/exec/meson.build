@@ -10,11 +10,12 @@ exec_layers = {
     'effects/notify.c', 'effects/propagate.c', 'effects/repeated_lookups.c'),
   'jobs': files('jobs/call_gather.c', 'jobs/each_lcore.c', 'jobs/job.c', 'jobs/slot_drop.c'),
   'values': files('values/aggregate.c', 'values/aggregate_event.c', 'values/entry_copy.c', 'values/field_expiry.c'),
-  'admit': files('admit/acl_log.c', 'admit/admit.c', 'admit/admit_copy.c', 'admit/apply_readers.c', 'admit/pass.c',
-    'admit/permit.c', 'admit/primary_redirect.c', 'admit/redirect.c', 'admit/site_admit.c', 'admit/slot_pause.c'),
+  'admit': files('admit/acl_log.c', 'admit/admit.c', 'admit/admit_copy.c', 'admit/admit_list.c', 'admit/admit_writes.c',
+    'admit/apply_readers.c', 'admit/pass.c', 'admit/permit.c',
+    'admit/primary_redirect.c', 'admit/redirect.c', 'admit/site_admit.c', 'admit/slot_pause.c'),
   'blocking': files('blocking/block_any.c', 'blocking/blocking.c', 'blocking/blocking_deadline.c', 'blocking/blocking_ready.c',
     'blocking/blocking_serve.c'),
-  'work': files('work/work.c', 'work/work_claim.c', 'work/work_start.c'),
+  'work': files('work/work.c', 'work/work_admit.c', 'work/work_claim.c', 'work/work_pause.c', 'work/work_start.c'),
   'admin': files('admin/acl_recheck.c', 'admin/admin_ask.c', 'admin/kept_replies.c'),
   'dispatch': files('dispatch/command_prefetch.c', 'dispatch/dispatch.c', 'dispatch/gate_burst.c', 'dispatch/gate_loop.c',
     'dispatch/hot_read.c', 'dispatch/hot_write.c', 'dispatch/member_prefetch.c', 'dispatch/pipeline.c', 'dispatch/queued_cost.c',
@@ -37,7 +38,8 @@ exec_dep = declare_dependency(
   dependencies: repl_primary_dep)
 
 node_tests += {'exec/failed_allocation': files('failed_allocation_test.c')}
-foreach name : ['admit/maxmemory', 'admit/redirect', 'blocking/blocking', 'dispatch/pipeline', 'dispatch/pipeline_random',
+foreach name : ['admit/after_wait', 'admit/maxmemory',
+                'admit/redirect', 'blocking/blocking', 'dispatch/pipeline', 'dispatch/pipeline_random',
                 'dispatch/dispatch', 'effects/expiry_order', 'effects/replay_random',
                 'effects/notify', 'effects/propagate', 'effects/propagate_order', 'gate/gate',
                 'gate/gate_effects', 'gate/gate_limits', 'gate/gate_policy', 'jobs/job', 'statistics/key_sketch',

@@ -6,7 +6,7 @@ session_sources = files(
   'visit.c', 'worker.c',
   'clients/client_memory.c', 'clients/client_names.c', 'clients/client_stats.c', 'clients/describe.c', 'clients/gather.c',
   'clients/fanout.c', 'clients/held_replies.c', 'clients/meter.c', 'clients/monitor.c', 'clients/park.c',
-  'clients/peer_index.c',
+  'clients/pause.c', 'clients/peer_index.c',
   'clients/query_size.c', 'clients/session.c', 'clients/session_input.c', 'clients/session_limits.c', 'clients/session_user.c',
   'clients/transaction.c', 'clients/validate.c',
   'pubsub/backlog.c', 'pubsub/catch_up.c', 'pubsub/ended.c', 'pubsub/channels.c', 'pubsub/delivery.c', 'pubsub/lag.c', 'pubsub/publish.c',

@@ -13,6 +13,7 @@ log_tool = executable('log_tool', 'log_tool.c', dependencies: [test_node_dep, te
 
 racing_lcore = ['-Wl,--wrap=clock_wall_ms,--wrap=ks_find,--wrap=ks_find_open']
 node_test_options = {
+  'admit/after_wait': ['-Wl,--wrap=repl_feed_holds'],
   'commands/replayer': ['-Wl,--wrap=malloc', '-Wl,--wrap=calloc', '-Wl,--wrap=aligned_alloc'],
   'scripts/script_memory': ['-Wl,--wrap=free', '-Wl,--wrap=malloc', '-Wl,--wrap=realloc'],
   'exec/failed_allocation': ['-Wl,--wrap=malloc,--wrap=calloc,--wrap=realloc'],

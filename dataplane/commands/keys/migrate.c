@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include "admit.h"
 #include "aggregate.h"
 #include "aof_commit.h"
 #include "check.h"
@@ -34,7 +35,7 @@ static void migrate_free(struct migrate *m)
         ks_claim_release(m->job.ks, m->claim);
     claim_free(m->claim);
     free(m->keys);
-    free(m->block);
+    kept_args_free(&m->args);
     free(m);
 }
 
@@ -42,10 +43,42 @@ static void job_free(struct job *j)
 {
     struct migrate *m = container_from(j, struct migrate, job);
     qsbr_grace_free(m->grace);
-    migrate_free(m);
+    /* At shutdown, a grant mail may be in flight. That mail then frees it. */
+    m->cancelled = m->is_queued && !ks_claim_cancel(j->ks, m->claim);
+    if (!m->cancelled)
+        migrate_free(m);
 }
 
 /* ---- phases ---- */
+
+static void claim_request(struct migrate *m);
+static bool mode_allows(struct call *c, const struct migrate *m);
+
+/* A pause may be waiting for the claim, so a command that must wait gives it up. */
+static enum migrate_step admit_claimed(struct migrate *m)
+{
+    m->call.reply = m->job.reply;
+    enum admit_decision decision = admit_again(&m->call);
+    if (decision == ADMIT_PASS && !mode_allows(&m->call, m))
+        decision = ADMIT_REFUSE;
+    if (decision == ADMIT_PASS && m->granted)
+        return MIGRATE_NEXT;
+    if (decision == ADMIT_PASS) {
+        claim_request(m);
+        m->is_queued = !m->granted;
+        m->deadline_us = UINT64_MAX;
+        return m->granted ? MIGRATE_NEXT : MIGRATE_WAIT;
+    }
+    if (m->granted)
+        ks_claim_release(m->job.ks, m->claim);
+    m->granted = false;
+    if (!admit_waits(decision) || m->job.session->flags & SESSION_CLOSING) {
+        m->phase = MIGRATE_REPLY; /* skips it */
+        return MIGRATE_NEXT;
+    }
+    m->deadline_us = m->job.worker->now_us + ADMIT_POLL_US;
+    return MIGRATE_WAIT;
+}
 
 /* Returns true if the keys' slot is moving, and its other node may be a slotwire node. Redis and
  * Valkey nodes are spared a request that they would count as an error. */
@@ -195,11 +228,12 @@ static enum migrate_step say(struct migrate *m)
         reply_ok(m->job.reply);
     /* The call itself was counted when it parked its client. */
     if (m->found > 0 && m->error[0])
-        stat_add(&m->job.worker->exec->command_stats[m->command_id].failed, 1);
+        stat_add(&m->job.worker->exec->command_stats[m->call.command->id].failed, 1);
     return MIGRATE_NEXT;
 }
 
 static enum migrate_step (*const phases[])(struct migrate *m) = {
+    [MIGRATE_ADMIT] = admit_claimed,
     [MIGRATE_LOOK] = look,
     [MIGRATE_SETTLE] = settle,
     [MIGRATE_SYNC] = sync_await,
@@ -244,25 +278,42 @@ static bool claim_make(struct migrate *m)
 
 static void on_granted(void *arg);
 
-/* SWAPDB was before it. */
-static void claim_again(struct migrate *m)
+static bool keys_have_moved(const struct migrate *m)
 {
-    ks_claim_release(m->job.ks, m->claim);
-    claim_free(m->claim);
-    MUST(claim_make(m));
+    return m->swaps != ks_swaps(m->job.ks->shared);
+}
+
+/* The claim must be neither queued nor granted. */
+static void claim_request(struct migrate *m)
+{
+    if (keys_have_moved(m)) {
+        claim_free(m->claim);
+        MUST(claim_make(m));
+    }
     m->granted = ks_claim(m->job.ks, m->claim, on_granted, m);
+}
+
+static void job_wake(struct migrate *m)
+{
+    if (!m->is_job)
+        job_add(&m->job);
+    m->is_job = true;
+    m->is_queued = false;
+    m->job.due_us = 0;
 }
 
 static void mail_run(struct mail *mail, void *receiver)
 {
     struct migrate *m = container_from(mail, struct migrate, mail);
     m->granted = true;
-    if (!m->cancelled && m->swaps != ks_swaps(m->job.ks->shared))
-        claim_again(m);
+    if (!m->cancelled && keys_have_moved(m)) {
+        ks_claim_release(m->job.ks, m->claim);
+        claim_request(m);
+    }
     if (m->cancelled)
         migrate_free(m);
     else if (m->granted)
-        job_add(&m->job);
+        job_wake(m);
 }
 
 /* On any lcore. */
@@ -287,9 +338,9 @@ static void start(struct call *c, struct migrate *m)
     static const struct park_reason for_claim = {.cancel = on_cancel};
     m->mail.run = mail_run;
     session_park(c->session, &for_claim, m);
-    m->granted = ks_claim(c->ks, m->claim, on_granted, m);
+    claim_request(m);
     if (m->granted)
-        job_add(&m->job);
+        job_wake(m);
 }
 
 /* ---- what is asked for ---- */
@@ -372,34 +423,19 @@ static bool parse(struct call *c, struct migrate *m, struct request *q)
     return true;
 }
 
-static struct slice keep(uint8_t **to, struct slice word)
-{
-    struct slice kept = slice_from(*to, word.len);
-    if (word.len > 0)
-        memcpy(*to, word.data, word.len);
-    *to += word.len;
-    return kept;
-}
-
-/* Copies what outlives the command, and puts the keys into the claim. False: no memory. */
+/* Puts the keys into the claim. Returns false when out of memory. */
 static bool prepare(struct call *c, struct migrate *m, const struct request *q)
 {
-    size_t size = 1 + q->host.len + q->user.len + q->password.len;
-    for (uint32_t i = 0; i < q->key_count; i++)
-        size += c->argv[q->first_key + i].len;
-    uint8_t *to = m->block = malloc(size);
     m->keys = calloc(q->key_count + 1, sizeof(*m->keys));
-    if (!m->block || !m->keys)
+    if (!m->keys)
         return false;
-    m->host = keep(&to, q->host);
-    if (q->user.data)
-        m->user = keep(&to, q->user);
-    if (q->password.data)
-        m->password = keep(&to, q->password);
+    m->host = q->host;
+    m->user = q->user;
+    m->password = q->password;
     m->key_count = q->key_count;
     m->from_database = c->database;
     for (uint32_t i = 0; i < q->key_count; i++)
-        m->keys[i].key = call_key(c, keep(&to, c->argv[q->first_key + i]));
+        m->keys[i].key = call_key(c, c->argv[q->first_key + i]);
     return claim_make(m);
 }
 
@@ -441,15 +477,19 @@ void cmd_migrate(struct call *c)
 {
     struct request request;
     struct migrate *m = calloc(1, sizeof(*m));
-    if (!m) {
+    if (!m || !kept_args_copy(c->argv, c->argc, &m->args)) {
+        free(m);
         reply_error(c->reply, REPLY_OOM);
         return;
     }
     m->job = (struct job){
         .step = step, .free = job_free, .worker = c->worker, .session = c->session, .ks = c->ks};
-    m->command_id = c->command->id;
-    bool parsed = parse(c, m, &request) && mode_allows(c, m);
-    bool prepared = parsed && prepare(c, m, &request);
+    m->call = *c;
+    m->call.argv = m->args.argv;
+    m->call.first_key = m->call.keys = NULL; /* they belong to the burst */
+    m->call.key_count = 0;
+    bool parsed = parse(&m->call, m, &request) && mode_allows(c, m);
+    bool prepared = parsed && prepare(&m->call, m, &request);
     if (prepared) {
         start(c, m);
         return;

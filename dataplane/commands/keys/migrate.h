@@ -44,6 +44,7 @@ struct migrate_key {
 };
 
 enum migrate_phase {
+    MIGRATE_ADMIT,    /* again, now that the claim is granted */
     MIGRATE_LOOK,     /* which keys are there */
     MIGRATE_SETTLE,   /* a grace period */
     MIGRATE_SYNC,     /* with appendfsync always: until the values are on the disk */
@@ -68,9 +69,11 @@ struct migrate {
     uint32_t swaps; /* ks_swaps(), when the claim was made */
     bool granted;   /* the claim is ours */
     bool cancelled; /* the client has gone, the mail is still under way */
-    /* What was asked for; in block. */
-    uint8_t *block;
-    uint16_t command_id;
+    bool is_job;    /* it has been added to the job list */
+    bool is_queued; /* it waits there for a later claim */
+    /* What was asked for. The slices point into args. */
+    struct call call;
+    struct kept_args args;
     struct slice user, password; /* data NULL: none */
     struct slice host;           /* to be looked up; empty: there is an address, or nonsense */
     bool has_address, copy, replace;

@@ -3,6 +3,7 @@
 #include "scan.h"
 #include <stdlib.h>
 #include "check.h"
+#include "admit_copy.h"
 #include "client_memory.h"
 #include "families.h"
 #include "hash_slots.h"
@@ -331,12 +332,20 @@ static bool keys_step(struct job *j)
 {
     struct keys_job *k = container_from(j, struct keys_job, job);
     struct reply elements = {.out = &k->text, .protocol = j->reply->protocol};
-    keys_some(k, &elements);
-    bool ends = k->found.failed || k->text.failed || (k->cursor == 0 && !k->found.slow);
+    /* The first step directly follows admission, and a transaction or script holds a claim. */
+    bool has_waited = j->call.command != nullptr;
+    enum admit_decision decision = has_waited ? admit_unclaimed_step(j->worker) : ADMIT_PASS;
+    if (decision == ADMIT_HOLD)
+        return false;
+    bool is_refused = decision == ADMIT_REFUSE;
+    if (!is_refused)
+        keys_some(k, &elements);
+    bool ends =
+        is_refused || k->found.failed || k->text.failed || (k->cursor == 0 && !k->found.slow);
     if (j->session)
         client_memory_set_pending(j->session, ends ? 0 : k->text.mem_bytes);
-    if (k->found.failed || k->text.failed) {
-        reply_error(j->reply, REPLY_OOM);
+    if (is_refused || k->found.failed || k->text.failed) {
+        reply_error(j->reply, is_refused ? ADMIT_LOADING : REPLY_OOM);
         return true;
     }
     if (!ends)

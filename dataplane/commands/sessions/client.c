@@ -9,6 +9,7 @@
 #include "park.h"
 #include "reserve.h"
 #include "visit.h"
+#include "work.h"
 
 bool client_attr_check(struct call *c, struct slice what, struct slice word)
 {
@@ -130,29 +131,14 @@ void cmd_client_reply(struct call *c)
 
 /* ---- PAUSE ---- */
 
-/* An active pause can only be extended or made stricter. */
-static void pause_until(struct worker *w, uint64_t until_us, bool all)
-{
-    struct node *node = w->node;
-    uint64_t now = atomic_load_explicit(&node->pause_until_us, memory_order_relaxed);
-    if (now > w->now_us) {
-        all |= atomic_load_explicit(&node->pause_all, memory_order_relaxed);
-        until_us = until_us > now ? until_us : now;
-    }
-    atomic_store_explicit(&node->pause_all, all, memory_order_relaxed);
-    atomic_store_explicit(&node->pause_until_us, until_us, memory_order_release);
-}
-
-/* The reply to CLIENT PAUSE is delayed until every lcore has finished the commands that it admitted
- * before the pause. A client that has received the reply therefore sees no further writes. The
- * reply to CLIENT UNPAUSE likewise follows the release of the postponed commands. */
-struct pause_wait {
+/* The reply to CLIENT UNPAUSE follows the release of the postponed commands on every lcore. */
+struct unpause_wait {
     uint64_t session_id;
 };
 
-static void pause_holds(struct worker *w, void *arg)
+static void unpause_reply(struct worker *w, void *arg)
 {
-    struct pause_wait *wait = arg;
+    struct unpause_wait *wait = arg;
     struct session *s = session_parked_on(w, wait->session_id, wait);
     if (s) {
         reply_ok(&s->reply);
@@ -161,25 +147,10 @@ static void pause_holds(struct worker *w, void *arg)
     free(wait);
 }
 
-/* Calls each_lcore, unless it is NULL, on every lcore. EXEC does not wait for the other lcores. */
-static void pause_reply(struct call *c, void (*each_lcore)(struct worker *w))
-{
-    if (call_is_nested(c) || c->worker->node->lcore_count == 1) {
-        if (each_lcore)
-            each_lcore(c->worker);
-        reply_ok(c->reply);
-        return;
-    }
-    struct pause_wait *wait = must_malloc(sizeof(*wait));
-    wait->session_id = c->session->id;
-    session_park(c->session, &park_for_mail, wait);
-    workers_visit(c->worker, each_lcore, pause_holds, wait);
-}
-
 void cmd_client_pause(struct call *c)
 {
     int64_t timeout_ms;
-    uint64_t until_us;
+    uint64_t duration_us;
     bool all = true;
     if (c->argc > 4) {
         command_reply_unknown_sub(c);
@@ -193,17 +164,32 @@ void cmd_client_pause(struct call *c)
     }
     if (!call_timeout_ms(c, c->argv[2], &timeout_ms))
         return;
-    if (ckd_mul(&until_us, (uint64_t)timeout_ms, 1000) ||
-        ckd_add(&until_us, until_us, c->worker->now_us))
-        until_us = UINT64_MAX;
-    pause_until(c->worker, until_us, all);
-    pause_reply(c, NULL);
+    const char *busy = work_busy(c->worker->node);
+    if (busy) {
+        reply_error(c->reply, busy);
+        return;
+    }
+    if (call_is_long(c, UINT64_MAX)) /* it may wait for long writes */
+        return;
+    if (ckd_mul(&duration_us, (uint64_t)timeout_ms, 1000))
+        duration_us = UINT64_MAX;
+    call_pause_clients(c, duration_us, all);
+    reply_ok(c->reply);
 }
 
+/* EXEC does not wait for the other lcores. */
 void cmd_client_unpause(struct call *c)
 {
-    atomic_store_explicit(&c->worker->node->pause_until_us, 0, memory_order_release);
-    pause_reply(c, sessions_readmit_paused);
+    call_unpause_clients(c);
+    if (call_is_nested(c) || c->worker->node->lcore_count == 1) {
+        sessions_readmit_paused(c->worker);
+        reply_ok(c->reply);
+        return;
+    }
+    struct unpause_wait *wait = must_malloc(sizeof(*wait));
+    wait->session_id = c->session->id;
+    session_park(c->session, &park_for_mail, wait);
+    workers_visit(c->worker, sessions_readmit_paused, unpause_reply, wait);
 }
 
 void cmd_client_help(struct call *c)

@@ -1,51 +1,27 @@
 #include "admit.h"
 #include <stdio.h>
 #include <stdlib.h>
-#include "acl_log.h"
 #include "admit_checks.h"
-#include "aof.h"
+#include "admit_list.h"
+#include "admit_writes.h"
 #include "apply_readers.h"
-#include "check.h"
-#include "client_names.h"
-#include "cluster_view.h"
-#include "eviction_policy.h"
+#include "call_tracking.h"
 #include "exec_worker.h"
 #include "gate.h"
+#include "handler.h"
 #include "hot.h"
 #include "import_session.h"
 #include "log.h"
 #include "meter.h"
-#include "metrics.h"
 #include "numbers.h"
 #include "park.h"
 #include "pause.h"
-#include "permit.h"
-#include "primary_redirect.h"
-#include "propagate.h"
-#include "rdb_save.h"
-#include "redirect.h"
-#include "repl_feed.h"
-#include "reservation.h"
 #include "reserve.h"
-#include "site_admit.h"
-#include "slot_pause.h"
 #include "slowlog.h"
 #include "stats.h"
-#include "subscribe.h"
-#include "call_tracking.h"
 #include "transaction.h"
-#include "handler.h"
 #include "upcalls.h"
 
-/* Redis' words. */
-#define REPLY_MISCONF                                                                              \
-    "MISCONF Redis is configured to save RDB snapshots, but it's currently unable to persist to "  \
-    "disk. Commands that may modify the data set are disabled, because this instance is "          \
-    "configured to report errors during writes if RDB snapshotting fails "                         \
-    "(stop-writes-on-bgsave-error option). Please check the Redis logs for details about the RDB " \
-    "error."
-
-#define REPLY_NOREPLICAS "NOREPLICAS Not enough good replicas to write."
 #define REPLY_NO_MULTI "ERR Command not allowed inside a transaction"
 
 /* ---- refusing ---- */
@@ -68,6 +44,40 @@ static enum admit_result refuse(struct call *c, const char *text)
         reply_error(c->reply, text);
     }
     return ADMIT_DONE;
+}
+
+/* Unlike other refusals this one leaves no EXECABORT behind: EXEC itself is redirected. */
+static void redirect(struct call *c, const char *text)
+{
+    stat_add(&c->worker->exec->command_stats[c->command->id].rejected, 1);
+    if (c->command->flags & CMD_EXEC)
+        transaction_discard(c->session);
+    else if (c->session->flags & SESSION_MULTI)
+        c->session->flags |= SESSION_MULTI_FAILED;
+    reply_error(c->reply, text);
+}
+
+/* Replies with the error, or closes the client, if that is the decision. */
+static void reject(struct call *c, enum admit_decision decision, const struct admit_refusal *r)
+{
+    if (r->reveals_nothing)
+        gate_reveals_nothing(c->session);
+    if (decision == ADMIT_REFUSE)
+        (void)refuse(c, r->text);
+    else if (decision == ADMIT_REDIRECT)
+        redirect(c, r->text);
+    else if (decision == ADMIT_CLOSE)
+        session_close(c->session, false);
+}
+
+/* Postpones a command that is still in its client's input, if that is the decision. */
+static enum admit_result postpone(struct call *c, enum admit_decision decision)
+{
+    if (decision == ADMIT_HOLD)
+        session_hold(c->session);
+    else if (decision == ADMIT_PAUSE)
+        session_pause(c->session);
+    return decision == ADMIT_PASS ? ADMIT_RUN : ADMIT_DONE;
 }
 
 /* Applies the limits of the client's user. Invalid commands count too. */
@@ -104,20 +114,6 @@ static enum admit_result refuse_http(struct call *c)
     return ADMIT_DONE;
 }
 
-/* ---- postponing ---- */
-
-static enum admit_result retry_soon(struct call *c)
-{
-    session_hold(c->session);
-    return ADMIT_DONE;
-}
-
-static enum admit_result retry_after_pause(struct call *c)
-{
-    session_pause(c->session);
-    return ADMIT_DONE;
-}
-
 /* ---- the checks ---- */
 
 static enum admit_result refuse_arity(struct call *c)
@@ -147,27 +143,6 @@ static enum admit_result resolve(struct call *c)
     return ADMIT_RUN;
 }
 
-/* Its client has to say who it is first; or its user may not do this. */
-static enum admit_result check_user(struct call *c)
-{
-    char text[PERMIT_TEXT_SIZE];
-    uint32_t at;
-    if (permit_check_fast(c))
-        return ADMIT_RUN;
-    if (session_needs_auth(c->session) && !(c->command->flags & CMD_NO_AUTH))
-        return refuse(c, REPLY_NOAUTH);
-    enum permit permit = permit_check_slow(c, &at);
-    if (likely_true(permit == PERMIT_GIVEN))
-        return ADMIT_RUN;
-    if (!session_user(c->session)) { /* deleted, but acl_recheck.h has not reached the client yet */
-        session_close(c->session, false);
-        return ADMIT_DONE;
-    }
-    acl_log_refused(c, permit, at,
-                    c->session->flags & SESSION_MULTI ? ACL_IN_MULTI : ACL_IN_NOTHING);
-    return refuse(c, permit_text(permit, c, text));
-}
-
 static enum admit_result check_protected(struct call *c)
 {
     enum { PROTECTED_NO, PROTECTED_YES, PROTECTED_LOCAL };
@@ -177,242 +152,6 @@ static enum admit_result check_protected(struct call *c)
     return refuse(c, "ERR DEBUG command not allowed. If the enable-debug-command option is set to "
                      "\"local\", you can run it from a local connection, otherwise you need to set "
                      "this option in the configuration file, and then restart the server.");
-}
-
-/* The usual case in a cluster: all keys are in one slot, which this node owns and is not migrating.
- */
-static inline bool is_in_own_slot(const struct call *c)
-{
-    struct cluster_shared *shared = c->worker->node->cluster;
-    const struct cluster_view *view = cluster_view_get(shared);
-    return c->first_key && view && view->ok && c->worker->config->fast_paths &&
-           cluster_view_entry(view, c->first_key->slot) == CLUSTER_VIEW_SELF &&
-           cluster_lease_holds(shared, c->worker->now_us) && !site_is_read_only(shared);
-}
-
-/* Unlike other refusals this one leaves no EXECABORT behind: EXEC itself is redirected. */
-static enum admit_result redirect(struct call *c, const char *text)
-{
-    stat_add(&c->worker->exec->command_stats[c->command->id].rejected, 1);
-    if (c->command->flags & CMD_EXEC)
-        transaction_discard(c->session);
-    else if (c->session->flags & SESSION_MULTI)
-        c->session->flags |= SESSION_MULTI_FAILED;
-    reply_error(c->reply, text);
-    return ADMIT_DONE;
-}
-
-static enum admit_result check_redirect(struct call *c)
-{
-    char text[REDIRECT_TEXT_SIZE];
-    bool waits = false;
-    if (redirect_admit(c, text, &waits) != REDIRECT_NONE)
-        return redirect(c, text);
-    return likely_true(!waits) ? ADMIT_RUN : retry_soon(c);
-}
-
-static enum admit_result check_site(struct call *c)
-{
-    if (likely_true(!site_is_read_only(c->worker->node->cluster)))
-        return ADMIT_RUN;
-    const char *error = site_refusal(c, admit_flags(c));
-    return error ? refuse(c, error) : ADMIT_RUN;
-}
-
-static hot_noinline enum admit_result check_primary_redirect(struct call *c)
-{
-    char text[PRIMARY_REDIRECT_SIZE];
-    switch (primary_redirect(c->session, admit_flags(c), text)) {
-    case PRIMARY_REDIRECT_NOW:
-        return redirect(c, text);
-    case PRIMARY_REDIRECT_LATER:
-        return retry_after_pause(c);
-    default:
-        return ADMIT_RUN;
-    }
-}
-
-/* A replica's own lack of memory or disk space must not keep a client from finding the primary. */
-static enum admit_result refuse_write(struct call *c, const char *text)
-{
-    return check_primary_redirect(c) == ADMIT_RUN ? refuse(c, text) : ADMIT_DONE;
-}
-
-/* Whether an old copy will do, for each command of a transaction that ends. */
-static bool bears_old_data(const struct call *c)
-{
-    const struct session *s = c->session;
-    uint32_t flags = call_flags(c);
-    if (flags & CMD_EXEC && s->flags & SESSION_MULTI && s->transaction->count > 0)
-        flags &= s->transaction->common_flags;
-    return flags & CMD_STALE;
-}
-
-/* About what the command adds. */
-static size_t request_bytes(const struct call *c)
-{
-    const struct session *s = c->session;
-    size_t bytes = 0;
-    if (c->command->flags & CMD_EXEC && s->flags & SESSION_MULTI)
-        return s->transaction->queue_bytes;
-    if (c->argc > WORK_ARGS_MAX)
-        return s->input->query_len;
-    for (uint32_t i = 1; i < c->argc; i++)
-        bytes += c->argv[i].len;
-    return bytes;
-}
-
-static enum admit_result hold(struct call *c)
-{
-    metric_inc(writes_held);
-    return retry_soon(c);
-}
-
-/* The reply gate. It comes after the slot's check, so its view is not an older one. */
-static hot_noinline enum admit_result check_gate(struct call *c)
-{
-    const char *error;
-    switch (gate_admit(c, admit_flags(c), &error)) {
-    case GATE_REFUSE:
-        return refuse(c, error);
-    case GATE_LATER:
-        return hold(c);
-    case GATE_POSTPONE:
-        return retry_after_pause(c);
-    default:
-        return ADMIT_RUN;
-    }
-}
-
-/* A script without a shebang does not declare whether it writes, and cannot wait once it runs. So
- * backpressure treats it as a write, also in a transaction. */
-static bool may_write(const struct call *c, uint32_t flags)
-{
-    return flags & CMD_WRITE ||
-           (flags & CMD_MAY_REPLICATE && (flags & CMD_EXEC || c->command->acl & ACL_SCRIPTING));
-}
-
-/* SPUBLISH lacks CMD_MAY_REPLICATE, because read-only scripts may call it. A transaction's flags
- * show it only as CMD_PUBSUB. */
-static bool may_publish(const struct call *c)
-{
-    const struct session *s = c->session;
-    return command_publishes(c->command) ||
-           (c->command->flags & CMD_EXEC && s->flags & SESSION_MULTI &&
-            s->transaction->command_flags & CMD_PUBSUB);
-}
-
-/* Besides writes, the log gets PFCOUNT, which updates its key's cached count, and outside a cluster
- * PUBLISH and SPUBLISH. */
-static bool may_log(const struct call *c, uint32_t flags)
-{
-    bool alone = !c->worker->node->cluster;
-    if (command_publishes(c->command))
-        return alone;
-    return flags & (CMD_WRITE | CMD_MAY_REPLICATE) || (alone && may_publish(c));
-}
-
-/* Records pile up behind those of a descheduled lcore, or a replica is too far behind. */
-static enum admit_result check_log(struct call *c)
-{
-    bool holds = repl_feed_holds(c->worker);
-    return holds && may_log(c, admit_flags(c)) ? hold(c) : ADMIT_RUN;
-}
-
-/* Messages, events or lines for MONITOR pile up faster than they are delivered. */
-static enum admit_result check_publish(struct call *c)
-{
-    struct worker *w = c->worker;
-    w->publisher = c->session->id;
-    if (likely_true(w->backlog.full == 0))
-        return ADMIT_RUN;
-    bool shown = atomic_load_explicit(&w->node->monitor_lcores, memory_order_relaxed) != 0;
-    uint32_t publishes = CMD_MAY_REPLICATE | (w->config->notify_events != 0 ? CMD_WRITE : 0u);
-    if (!backlog_holds(c->session) || !(shown || admit_flags(c) & publishes || may_publish(c)))
-        return ADMIT_RUN;
-    return retry_soon(c);
-}
-
-/* Applications test their handling of -OOM with "maxmemory 1", which even an empty Redis exceeds.
- * An empty keyspace here uses no memory. */
-static bool is_always_full(const struct call *c)
-{
-    return c->worker->config->maxmemory_bytes == 1 && ks_deletes_expired(c->ks);
-}
-
-/* RESTORE-ASKING without a payload stores nothing. MIGRATE needs it to confirm or discard the keys
- * that have just filled the memory. */
-static hot_noinline enum admit_result refuse_oom(struct call *c)
-{
-    if (c->command->flags & CMD_ASKING && c->argc > 4 && c->argv[3].len == 0)
-        return ADMIT_RUN;
-    return refuse_write(c, REPLY_OOM);
-}
-
-/* The bound on retired memory applies only at admission, so that it cannot stop a script, a
- * transaction or a command half-way. */
-static bool retired_memory_refuses(const struct call *c)
-{
-    bool stuck = ks_retired_is_stuck(c->ks);
-    if (stuck)
-        metric_inc(retire_limit_hits);
-    return stuck;
-}
-
-static hot_noinline enum admit_result refuse_unwritten(struct call *c)
-{
-    gate_reveals_nothing(c->session);
-    return refuse_write(c, aof_refusal(c->worker->node, false));
-}
-
-/* Writes wait before they run, so that the reads of their slots continue. Sentinel replaces a
- * primary only if PING fails, and names its connections "sentinel-ID-cmd". */
-static hot_noinline enum admit_result check_stalled(struct call *c, uint32_t flags)
-{
-    if (c->command->role == ROLE_PING &&
-        strncmp(client_attr(c->session, CLIENT_NAME), "sentinel-", 9) == 0)
-        return refuse_unwritten(c);
-    return flags & CMD_WRITE && repl_is_on(c->worker) ? retry_after_pause(c) : ADMIT_RUN;
-}
-
-static enum admit_result check_memory(struct call *c)
-{
-    uint32_t flags = admit_flags(c);
-    bool grows = flags & CMD_DENYOOM; /* a queue has a bound of its own */
-    /* A script, also in a transaction: each of its commands is asked. */
-    bool may_grow = c->command->acl & ACL_SCRIPTING ||
-                    (flags & (CMD_EXEC | CMD_MAY_REPLICATE)) == (CMD_EXEC | CMD_MAY_REPLICATE);
-    uint8_t limits = c->worker->write_limits;
-    /* A save may have succeeded since this lcore's last tick. */
-    if (likely_false(limits & WRITES_REFUSED) && rdb_save_refusal_update(c->worker) &&
-        (flags & CMD_WRITE || c->command->role == ROLE_PING))
-        return refuse_write(c, REPLY_MISCONF);
-    if (likely_false(limits & WRITES_UNWRITTEN) &&
-        (flags & CMD_WRITE || c->command->role == ROLE_PING))
-        return refuse_unwritten(c);
-    if (likely_false(limits & WRITES_STALLED) && check_stalled(c, flags) != ADMIT_RUN)
-        return ADMIT_DONE;
-    if (may_write(c, flags) && (limits & WRITES_HELD || ks_crowded(c->ks)))
-        return hold(c);
-    if (likely_false(limits & WRITES_BEHIND) && may_log(c, flags))
-        return hold(c);
-    if (likely_false(c->ks->crowded) && flags & CMD_WRITE && retired_memory_refuses(c))
-        return refuse_oom(c);
-    if (likely_false(limits & WRITES_SLOTS_PAUSED) && flags & (CMD_WRITE | CMD_MAY_REPLICATE) &&
-        slot_pause_holds(c))
-        return hold(c);
-    if (likely_false(limits & WRITES_NO_MEMORY) && grows)
-        return refuse_oom(c);
-    if (!(grows || may_grow) || !c->worker->config->maxmemory_bytes)
-        return ADMIT_RUN;
-    switch (ks_make_room(c->ks, request_bytes(c))) {
-    case KS_ROOM_LATER:
-        return hold(c);
-    case KS_ROOM_NONE:
-        return grows ? refuse_oom(c) : ADMIT_RUN;
-    default:
-        return grows && is_always_full(c) ? refuse_write(c, REPLY_OOM) : ADMIT_RUN;
-    }
 }
 
 /* Tables of a command's keys, and copies of names that it subscribes to, tracks or waits for, come
@@ -425,130 +164,9 @@ static enum admit_result check_working_memory(struct call *c)
     size_t bytes = BYTES_PER_ARGUMENT * (size_t)(exec ? s->transaction->arg_count : c->argc);
     bool tracked = s->flags & SESSION_TRACKS && admit_flags(c) & CMD_READONLY;
     if (c->command->acl & (ACL_PUBSUB | ACL_BLOCKING) || tracked)
-        bytes += NAME_COPIES * request_bytes(c);
+        bytes += NAME_COPIES * admit_request_bytes(c);
     return bytes <= UNCHECKED_BYTES || reserve_can_allocate(bytes) ? ADMIT_RUN
                                                                    : refuse(c, REPLY_OOM);
-}
-
-bool admit_has_replicas(const struct worker *w)
-{
-    struct repl_shared *repl = &w->node->repl;
-    int64_t good = atomic_load_explicit(&repl->good_replicas, memory_order_relaxed);
-    return good >= w->config->min_replicas_to_write || w->config->min_replicas_max_lag_s == 0 ||
-           repl_is_replica(repl);
-}
-
-bool admit_is_oom(const struct call *c)
-{
-    uint64_t most = (uint64_t)c->worker->config->maxmemory_bytes;
-    return (most && ks_used_may_exceed(c->ks, most) && !ks_has_evictable_key(c->ks) &&
-            ks_used_bytes(c->ks->shared) > most) ||
-           is_always_full(c) || c->worker->write_limits & WRITES_NO_MEMORY;
-}
-
-const char *admit_within(const struct call *c, bool allows_oom)
-{
-    uint32_t flags = call_flags(c);
-    uint8_t limits = c->worker->write_limits;
-    if (!(flags & CMD_WRITE) || call_is_applied(c))
-        return NULL;
-    if (!admit_may_write(c))
-        return admit_write_refusal(c);
-    if (limits & (WRITES_REFUSED | WRITES_UNWRITTEN))
-        return limits & WRITES_REFUSED ? REPLY_MISCONF : aof_refusal(c->worker->node, false);
-    if (!admit_has_replicas(c->worker))
-        return REPLY_NOREPLICAS;
-    const char *refusal = c->worker->node->cluster ? gate_write_refusal(c->worker) : NULL;
-    if (refusal)
-        return refusal;
-    if (retired_memory_refuses(c))
-        return REPLY_OOM;
-    return flags & CMD_DENYOOM && !allows_oom && admit_is_oom(c) ? REPLY_OOM : NULL;
-}
-
-/* Who follows the log has its data from there; MONITOR makes a client one of its kind, as in Redis.
- */
-static enum admit_result check_replica(struct call *c)
-{
-    if (c->command->flags & (CMD_WRITE | CMD_READONLY | CMD_MAY_REPLICATE))
-        return refuse(c, "ERR Replica can't interact with the keyspace");
-    return ADMIT_RUN;
-}
-
-static enum admit_result check_good_replicas(struct call *c)
-{
-    return admit_has_replicas(c->worker) || !(admit_flags(c) & CMD_WRITE)
-               ? ADMIT_RUN
-               : refuse(c, REPLY_NOREPLICAS);
-}
-
-/* The UNSUBSCRIBE commands, RESET, QUIT, and EXEC, which may contain them. */
-static bool may_unsubscribe(const struct command *cmd)
-{
-    return cmd->flags & CMD_EXEC ||
-           (cmd->flags & CMD_SUBSCRIBER && !cmd->channels && cmd->role != ROLE_PING);
-}
-
-static enum admit_result check_subscriber(struct call *c)
-{
-    char text[192];
-    if (may_unsubscribe(c->command) && subscriptions_must_stay(c->session))
-        return retry_soon(c);
-    if (c->session->reply.protocol != 2 || c->command->flags & CMD_SUBSCRIBER)
-        return ADMIT_RUN;
-    snprintf(
-        text, sizeof(text),
-        "ERR Can't execute '%s': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are "
-        "allowed in this context",
-        c->command->full_name);
-    return refuse(c, text);
-}
-
-/* A primary without its data is asked to follow another one, or to serve. Sentinel takes -LOADING
- * for a sign of life, so PING gets another error. */
-static enum admit_result check_lost(struct call *c)
-{
-    if (c->command->flags & (CMD_LOADING | CMD_EXEC) || c->command->role == ROLE_REPLICAOF)
-        return ADMIT_RUN;
-    return refuse(c, c->command->role == ROLE_PING
-                         ? "ERR This primary has lost its data, which its replicas may have"
-                         : "LOADING This primary has lost its data, which its replicas may have");
-}
-
-/* As Redis: what does not look at keys is answered, and most when the old data set still serves.
- * That may then be the one to go on with, for Sentinel too. */
-static enum admit_result check_loading(struct call *c)
-{
-    const struct session *s = c->session;
-    enum load_state state = load_state_get(&c->worker->node->load);
-    bool all = state == LOAD_ALL;
-    if (state == LOAD_LOST)
-        return check_lost(c);
-    uint32_t flags = c->command->flags, common = flags;
-    if (flags & CMD_EXEC && s->flags & SESSION_MULTI && s->transaction->count > 0) {
-        flags |= s->transaction->command_flags;
-        common &= s->transaction->common_flags;
-    }
-    if (all ? common & CMD_LOADING
-            : !(flags & CMD_NO_ASYNC_LOADING) || c->command->role == ROLE_REPLICAOF)
-        return ADMIT_RUN;
-    return refuse(c, ADMIT_LOADING);
-}
-
-static enum admit_result check_pause(struct call *c)
-{
-    enum pause_kind kind = pause_now(c->worker);
-    bool waits =
-        kind == PAUSE_ALL || (kind == PAUSE_WRITES &&
-                              (admit_flags(c) & (CMD_WRITE | CMD_MAY_REPLICATE) || may_publish(c)));
-    bool is_replica = c->session->flags & SESSION_REPLICA;
-    /* Held replies need the replicas' acknowledgements, even during HOLD_ALL. */
-    if (!waits || (is_replica && gate_replicates(c->worker)))
-        return ADMIT_RUN;
-    if (atomic_load_explicit(&c->worker->node->holds, memory_order_relaxed) & HOLD_ALL)
-        return retry_soon(c); /* it lasts for some microseconds */
-    /* Without its acknowledgements, a healthy replica would time out. */
-    return is_replica ? ADMIT_RUN : retry_after_pause(c);
 }
 
 static enum admit_result enqueue(struct call *c)
@@ -608,54 +226,15 @@ static enum admit_result admit_primary(struct call *c)
                 (!session_imports(s) && gate_events_are_behind(c->worker)) ||
                 (c->ks->crowded && (ks_crowded(c->ks) || ks_retired_is_stuck(c->ks)));
     if (likely_false(held) && admit_flags(c) & CMD_WRITE)
-        return hold(c);
-    TRY(check_publish(c));
+        return postpone(c, admit_hold_write());
+    TRY(postpone(c, admit_check_publish(c)));
     if (pause_may_be(c->worker->node))
-        TRY(check_pause(c));
+        TRY(postpone(c, admit_check_pause(c)));
     if (likely_false(s->flags & (SESSION_MULTI | SESSION_QUERY_LONG)))
         TRY(check_working_memory(c));
     if (!(s->flags & SESSION_MULTI))
         return admit_long(c);
     return c->command->nesting == NESTING_REFUSED ? refuse(c, REPLY_NO_MULTI) : enqueue(c);
-}
-
-/* The cluster's view has this node as a primary already; the write barrier behind which it is one
- * is a moment away. */
-static bool is_taking_over(struct node *node)
-{
-    const struct cluster_view *view =
-        node->cluster != NULL ? cluster_view_get(node->cluster) : NULL;
-    return view != NULL && view->primary;
-}
-
-/* The data is a copy, and may be an old one. */
-static enum admit_result check_copy(struct call *c)
-{
-    struct node *node = c->worker->node;
-    if (c->session->flags & SESSION_REDIRECTS)
-        TRY(check_primary_redirect(c));
-    if (admit_flags(c) & CMD_WRITE && is_taking_over(node))
-        return refuse(c, "CLUSTERDOWN The cluster is down and only accepts read commands");
-    if (!admit_may_write(c))
-        return refuse(c, admit_write_refusal(c));
-    if (admit_is_stale(c) && !bears_old_data(c))
-        return refuse(c, "MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set "
-                         "to 'no'.");
-    if (redirect_copy_lags(c->worker) && admit_flags(c) & CMD_READONLY)
-        return refuse(c, "MASTERDOWN The data of this replica may be older than "
-                         "'replica-max-lag-ms' allows.");
-    if (apply_pending(c->worker) == 0 || !apply_holds_call(c))
-        return ADMIT_RUN;
-    return retry_soon(c);
-}
-
-static enum admit_result check_unusual(struct call *c)
-{
-    uint32_t flags = c->session->flags;
-    c->ks->keeps_clocks = (flags & SESSION_NO_TOUCH) != 0; /* command_execute() ends it */
-    if (flags & (SESSION_REPLICA | SESSION_MONITOR))
-        TRY(check_replica(c));
-    return flags & SESSION_REPLICA || !(flags & SESSION_PUBSUB) ? ADMIT_RUN : check_subscriber(c);
 }
 
 static enum admit_result admit_apart(struct call *c)
@@ -672,7 +251,6 @@ static enum admit_result admit_apart(struct call *c)
 enum admit_result admit(struct call *c)
 {
     struct session *s = c->session;
-    const struct worker *w = c->worker;
     if (likely_false(!c->command || c->command->subcommands))
         TRY(resolve(c));
     s->last_command = c->command->id;
@@ -687,38 +265,46 @@ enum admit_result admit(struct call *c)
         TRY(check_protected(c));
     if (likely_false(s->flags & SESSION_MULTI) && !allowed_in_multi(c))
         return refuse(c, REPLY_NO_MULTI);
-    if (likely_false(!session_is_unrestricted(s)))
-        TRY(check_user(c));
-    /* Each check of the node's state needs an enum admit_check, or the pass would skip it. */
-    if (admit_applies(w, ADMIT_CHECK_CLUSTER)) {
-        if (!is_in_own_slot(c)) {
-            TRY(check_redirect(c));
-            TRY(check_site(c));
-        }
-        if (likely_false(gate_applies(w, cluster_view_get(w->node->cluster))))
-            TRY(check_gate(c));
-    } else if (gate_holds(w)) {
-        TRY(check_gate(c));
+    struct admit_refusal refusal;
+    enum admit_decision decision = admit_decide(c, &refusal);
+    if (likely_false(decision != ADMIT_PASS)) {
+        reject(c, decision, &refusal);
+        return postpone(c, decision);
     }
-    if (admit_applies(w, ADMIT_CHECK_MEMORY))
-        TRY(check_memory(c));
-    if (admit_applies(w, ADMIT_CHECK_LOG))
-        TRY(check_log(c));
-    if (likely_false(admit_applies(w, ADMIT_CHECK_REPLICAS)))
-        TRY(check_good_replicas(c));
-    if (likely_false(admit_applies(w, ADMIT_CHECK_IS_REPLICA)))
-        TRY(check_copy(c));
-    if (likely_false(s->flags &
-                     (SESSION_PUBSUB | SESSION_REPLICA | SESSION_MONITOR | SESSION_NO_TOUCH)))
-        TRY(check_unusual(c));
-    if (likely_false(c->command->flags & (CMD_MAY_REPLICATE | CMD_EXEC | CMD_PUBSUB) ||
-                     admit_applies(w, ADMIT_CHECK_EVENTS) || admit_applies(w, ADMIT_CHECK_MONITOR)))
-        TRY(check_publish(c));
-    if (likely_false(admit_applies(w, ADMIT_CHECK_LOADING)))
-        TRY(check_loading(c));
-    if (likely_false(admit_applies(w, ADMIT_CHECK_PAUSE)))
-        TRY(check_pause(c));
+    if (likely_false(s->flags & SESSION_NO_TOUCH))
+        c->ks->keeps_clocks = true; /* command_execute() ends it */
     if (likely_false(s->flags & (SESSION_MULTI | SESSION_QUERY_LONG | SESSION_TRACKS)))
         return admit_apart(c);
     return ADMIT_RUN;
+}
+
+/* ---- after a wait ---- */
+
+/* A replication stream is applied as it is, but an import ends when the node becomes a replica. A
+ * pause needs no check, because CLIENT PAUSE waits for the stream's commands (work_pause.c). */
+static enum admit_decision decide_applied(struct call *c, struct admit_refusal *r)
+{
+    return admit_may_write(c) ? ADMIT_PASS : admit_refuse(r, admit_write_refusal(c));
+}
+
+enum admit_decision admit_again(struct call *c)
+{
+    struct admit_refusal refusal;
+    bool is_applied = c->session->flags & SESSION_PRIMARY;
+    enum admit_decision decision =
+        is_applied ? decide_applied(c, &refusal) : admit_decide(c, &refusal);
+    /* The first admission has told the gate that the reply would show data. */
+    refusal.reveals_nothing = decision == ADMIT_REFUSE && !is_applied;
+    reject(c, decision, &refusal);
+    return decision;
+}
+
+bool admit_all_keys(struct call *c)
+{
+    struct admit_refusal refusal;
+    if (c->session->flags & SESSION_PRIMARY)
+        return true;
+    enum admit_decision decision = admit_decide_keys(c, &refusal);
+    reject(c, decision, &refusal);
+    return decision == ADMIT_PASS;
 }

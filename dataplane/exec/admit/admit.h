@@ -1,8 +1,14 @@
-/* Admission decides whether a parsed command may run now. The checks are in the order of Redis: the
- * command exists, its arity matches, the client is authenticated, the command is allowed inside
- * MULTI and in subscriber mode, there is enough memory, and no pause applies. Inside MULTI, the
- * command is queued. Private to dispatch. */
+/* Admission decides whether a command may run now.
+ *
+ * The first admission checks what cannot change: the command exists, its arity matches, and it is
+ * allowed inside MULTI, where it is queued. It then applies the list of admit_list.h. A command
+ * that has waited since, for a claim or anything else, passes the same list again before it runs.
+ *
+ * Owner: the lcore of the call. */
 #pragma once
+#include "admit_copy.h"
+#include "admit_decision.h"
+#include "admit_writes.h"
 #include "command.h"
 
 enum admit_result {
@@ -11,35 +17,21 @@ enum admit_result {
     ADMIT_DONE,    /* rejected or queued (the reply is written), or postponed (park.h) */
 };
 
-/* Returns true if the data is read-only for this client: the node is a read-only replica or is
- * reloading its AOF, and the client is not the replication stream. */
-bool admit_only_reads(const struct call *c);
-/* Returns true if the link to the primary is down and replica-serve-stale-data is no. */
-bool admit_is_stale(const struct call *c);
-/* Returns true if a replica may serve reads: its data is neither stale in that sense nor older than
- * replica-max-lag-ms. */
-bool admit_copy_is_readable(const struct worker *w);
-/* admit_may_write() returns false if the call would modify read-only data. The caller then replies
- * with admit_write_refusal(), which returns one of these errors. On a writable replica it notes the
- * keys of a permitted write (local_expiry.h). */
-#define ADMIT_LOADING "LOADING Redis is loading the dataset in memory"
-#define ADMIT_READONLY "READONLY You can't write against a read only replica."
-bool admit_may_write(const struct call *c);
-const char *admit_write_refusal(const struct call *c);
-/* Returns true if the node is a primary that is reloading its AOF. During the reload it applies the
- * file as a replica applies its stream. */
-bool admit_reloads(struct node *node);
-
-/* Returns true if min-replicas-to-write is satisfied, or the node is a replica. */
-bool admit_has_replicas(const struct worker *w);
-/* Returns true if memory use exceeds maxmemory and eviction cannot help, or if the kernel refuses
- * to provide more memory. While keys can be evicted, admit() has already made a script wait for its
- * share of the eviction. */
-bool admit_is_oom(const struct call *c);
-
-/* Admission for a command called by a script that has not written yet (after its first write, a
- * script must not be stopped). Returns the error, or NULL if the command may run. */
-const char *admit_within(const struct call *c, bool allows_oom);
-
-/* Runs the admission checks. If the command has a subcommand, c->command is set to it. */
+/* The first admission. If the command has a subcommand, c->command is set to it. */
 enum admit_result admit(struct call *c);
+
+/* Admits a suspended command again, outside a fiber. If the command is rejected, the reply is
+ * written. For ADMIT_HOLD and ADMIT_PAUSE, the caller must give up its claim, which the pause may
+ * be waiting for, and call this again later. */
+[[nodiscard]] enum admit_decision admit_again(struct call *c);
+/* On the fiber, for the keys that the admissions had no time for. Returns false if the command is
+ * rejected, in which case the reply is written. */
+[[nodiscard]] bool admit_all_keys(struct call *c);
+
+/* The interval of such calls for ADMIT_PAUSE. Nothing announces the end of a pause to a job. */
+constexpr uint64_t ADMIT_POLL_US = 5000;
+
+static inline bool admit_waits(enum admit_decision decision)
+{
+    return decision == ADMIT_HOLD || decision == ADMIT_PAUSE;
+}

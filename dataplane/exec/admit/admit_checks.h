@@ -1,6 +1,6 @@
-/* Which of admit()'s checks currently apply, and which of them the pass (pass.h) may replace.
+/* Which checks of admit_list.h currently apply, and which of them the pass (pass.h) may replace.
  *
- * admit() runs a check of the node's state only if admit_applies() returns true. Both lists below
+ * The list runs a check of the node's state only if admit_applies() returns true. Both lists below
  * are allow-lists: a new check or session flag sends every command through admit() until the pass
  * implements it.
  *

@@ -1,6 +1,4 @@
-/* What clients may do with data that is a copy: on a replica, on a standby, or while the AOF is
- * reloaded. admit.h has the contracts. */
-#include "admit.h"
+#include "admit_copy.h"
 #include "admit_checks.h"
 #include "cluster_view.h"
 #include "import_session.h"
@@ -70,4 +68,25 @@ bool admit_is_stale(const struct call *c)
 bool admit_copy_is_readable(const struct worker *w)
 {
     return !copy_is_stale(w) && !redirect_copy_lags(w);
+}
+
+enum admit_decision admit_unclaimed_step(const struct worker *w)
+{
+    if (atomic_load_explicit(&w->node->holds, memory_order_acquire) & HOLD_ALL)
+        return ADMIT_HOLD;
+    return load_state_empty(load_state_get(&w->node->load)) ? ADMIT_REFUSE : ADMIT_PASS;
+}
+
+enum admit_decision admit_check_primary(const struct call *c, struct admit_refusal *r)
+{
+    r->text = r->buffer;
+    switch (primary_redirect(c->session, admit_flags(c), r->buffer)) {
+    case PRIMARY_REDIRECT_NOW:
+        return ADMIT_REDIRECT;
+    case PRIMARY_REDIRECT_LATER:
+        return ADMIT_PAUSE;
+    case PRIMARY_REDIRECT_NONE:
+        break;
+    }
+    return ADMIT_PASS;
 }

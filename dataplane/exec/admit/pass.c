@@ -1,6 +1,7 @@
 #include "pass.h"
 #include "account.h"
-#include "admit.h"
+#include "admit_copy.h"
+#include "admit_writes.h"
 #include "gate.h"
 #include "hot.h"
 #include "primary_redirect.h"

@@ -52,8 +52,8 @@ static inline bool pass_covers_key(const struct pass *p, const struct command_hi
            (likely_true(!p->rules) || pass_permits(p->rules, hint));
 }
 
-/* The checks whose result one write can change for the next. CLIENT PAUSE in a transaction does not
- * wait for the bursts either. */
+/* The checks whose result one write can change for the next. A pause also takes effect within a
+ * burst. */
 static inline bool pass_covers_write(struct worker *w)
 {
     uint64_t max = (uint64_t)w->config->maxmemory_bytes;

@@ -1,10 +1,9 @@
 /* Stops writes to some hash slots, for an atomic slot migration. Each lcore has its own sets of
  * such slots, and WRITES_SLOTS_PAUSED while it has any, so there is no cost otherwise.
  *
- * Pausing a slot stops the admission of commands. Those that were admitted earlier still run, so a
- * write barrier must follow, in which the slot is sealed. That stops the two remaining writers: a
- * command that restarts with a new claim waits, and a script that reaches the slot from another one
- * gets an error. */
+ * Pausing a slot stops the admission of commands. Those that have begun still run, so a write
+ * barrier must follow, in which the slot is sealed. From then on, a script that reaches the slot
+ * from another one gets an error. */
 #pragma once
 #include "command.h"
 

@@ -3,13 +3,13 @@
 #include "account.h"
 #include "acl_log.h"
 #include "admit.h"
+#include "admit_list.h"
 #include "block_wait.h"
 #include <math.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include "cluster_view.h"
 #include "exec_worker.h"
-#include "hash_slots.h"
 #include "monitor_line.h"
 #include "numbers.h"
 #include "park.h"
@@ -17,7 +17,6 @@
 #include "primary_redirect.h"
 #include "redirect.h"
 #include "repl_feed.h"
-#include "slot_pause.h"
 #include "call_tracking.h"
 #include "handler.h"
 #include "slowlog.h"
@@ -365,6 +364,15 @@ static bool wait_end(struct block_wait *wait, const char *text)
 #define RETRY_US 1000
 #define TIMEOUTS_PER_ROUND 64
 
+/* A command that runs again because time has passed follows no write whose admission would cover
+ * it. If it is not admitted, it keeps waiting. */
+static bool is_admitted(const struct block_wait *wait)
+{
+    struct admit_refusal refusal;
+    struct call call = block_call(wait);
+    return admit_decide(&call, &refusal) == ADMIT_PASS;
+}
+
 void blocking_run(struct worker *w)
 {
     struct blocking *b = w->exec->blocking;
@@ -378,7 +386,7 @@ void blocking_run(struct worker *w)
         block_deadline_remove(b, wait);
         wait->deadline_us = looks ? again_at(w, wait) : w->now_us + RETRY_US; /* it may wait on */
         block_deadline_add(b, wait);
-        if (looks && !slot_is_paused(w, key_hash_slot(wait->call.keys)))
+        if (looks && is_admitted(wait))
             block_note_time(w, wait);
     }
     blocking_serve(w);

@@ -107,6 +107,8 @@ struct exec_worker {
     struct time_slice slice;
     struct local_expiry *local_expiry; /* NULL until a client writes on a replica */
     struct kept_replies *kept_replies; /* kept_replies.h; NULL until one is kept */
+    /* The growth queue: work_admit.c. */
+    TAILQ_HEAD(growing_works, work) growing;
 };
 
 struct exec_node {

@@ -1,7 +1,6 @@
 /* Runs a time-sliced command on its fiber. */
 #include "work.h"
 #include "account.h"
-#include "acl_log.h"
 #include "admit.h"
 #include "blocking.h"
 #include "call_stop.h"
@@ -14,13 +13,10 @@
 #include "exec_worker.h"
 #include "fiber.h"
 #include "free_pages.h"
+#include "gate.h"
 #include "lent.h"
 #include "metrics.h"
-#include "permit.h"
-#include "primary_redirect.h"
 #include "propagate.h"
-#include "redirect.h"
-#include "slot_pause.h"
 #include "slowlog.h"
 #include "transaction.h"
 #include "work_private.h"
@@ -33,6 +29,17 @@ void work_refuse(struct call *c, const char *text)
     if (c->command->flags & CMD_EXEC)
         transaction_discard(c->session);
     reply_error(c->reply, text);
+}
+
+void work_refuse_busy(struct call *c, const char *text)
+{
+    gate_reveals_nothing(c->session);
+    if (c->command->flags & CMD_EXEC) {
+        transaction_discard(c->session);
+        reply_errorf(c->reply, "EXECABORT Transaction discarded because of: %s", text);
+    } else {
+        reply_error(c->reply, text);
+    }
 }
 
 void work_claim_end(struct call *c)
@@ -77,36 +84,9 @@ static void work_main(void *arg)
         work_refuse(c, REPLY_OOM);
         return;
     }
-    /* The keys may have moved to another node while the command waited. */
-    char text[REDIRECT_TEXT_SIZE];
-    bool held = false, ours = redirect_admit(c, text, &held) == REDIRECT_NONE;
-    /* A restart may have put it behind the barrier of a migration's write pause. */
-    held = likely_false(w->restarted) && ours && (held || slot_seal_holds(c));
-    if (held && !jobs_ending(c->worker) && !(c->session->flags & SESSION_CLOSING)) {
-        call_restart(c);
+    w->is_rejected = !admit_all_keys(c);
+    if (w->is_rejected)
         return;
-    }
-    if (!ours || held) {
-        work_refuse(c, ours ? "ERR the node is shutting down" : text);
-        return;
-    }
-    /* The node may also have become a replica, if the command waited for that write barrier. */
-    if (!c->wait && !admit_may_write(c)) {
-        char primary[PRIMARY_REDIRECT_SIZE];
-        bool redirects = primary_redirect(c->session, CMD_WRITE, primary) != PRIMARY_REDIRECT_NONE;
-        work_refuse(c, redirects ? primary : admit_write_refusal(c));
-        return;
-    }
-    /* The user's permissions may have changed too. For a command with many keys, this is the only
-     * check of the keys. */
-    uint32_t at;
-    enum permit permit = c->wait ? PERMIT_GIVEN : call_permit(c, &at);
-    if (permit != PERMIT_GIVEN) {
-        char refusal[PERMIT_TEXT_SIZE];
-        acl_log_refused(c, permit, at, ACL_IN_NOTHING);
-        work_refuse(c, permit_text(permit, c, refusal));
-        return;
-    }
     w->request_bytes = slowlog_request_bytes(c, true);
     while (!ks_claim_open(c->ks, w->claim, SLOTS_PER_SLICE))
         call_pace(c, WORK_SLICE);
@@ -210,23 +190,34 @@ static bool work_run_slice(struct work *w)
     return ended;
 }
 
-/* Releases the claim and moves the complete reply to the client's send queue. */
-static void work_end(struct work *w)
+static void work_release(struct work *w)
 {
     struct call *c = &w->call;
+    work_growth_leave(w);
     if (w->handed)
         blocking_handed_end(c);
     else if (c->verdict == CALL_WAITS)
         blocking_park(c);
-    if (w->whole && w->claim)
-        call_exclusive_end(c); /* safe: no other command can be exclusive during this claim */
-    if (w->claim)
-        blocking_claim_release(c->worker, w->claim);
-    if (c->verdict == CALL_WAITS)
+    if (!w->claim || w->stage == WORK_POSTPONED)
         return;
-    command_account(c, w->cycles);
-    key_costs_add(c, &(struct call_costs){w->cycles, w->request_bytes, w->out.len});
-    slowlog_note_sizes(c, w->request_bytes, w->out.len);
+    if (w->whole)
+        call_exclusive_end(c); /* safe: no other command can be exclusive during this claim */
+    blocking_claim_release(c->worker, w->claim);
+}
+
+/* Moves the complete reply to the client's send queue. */
+static void work_reply(struct work *w)
+{
+    struct call *c = &w->call;
+    if (likely_false(w->missed_data)) {
+        outbuf_clear(&w->out);
+        reply_error(c->reply, ADMIT_LOADING);
+    }
+    if (likely_true(!w->is_rejected)) {
+        command_account(c, w->cycles);
+        key_costs_add(c, &(struct call_costs){w->cycles, w->request_bytes, w->out.len});
+        slowlog_note_sizes(c, w->request_bytes, w->out.len);
+    }
     struct session *s = c->session;
     s->reply.failed = w->reply.failed;
     s->reply.failed_within = w->reply.failed_within;
@@ -238,50 +229,82 @@ static void work_end(struct work *w)
         blocking_handed_free(c);
 }
 
+/* Returns false if the reply must wait. */
+static bool work_end(struct work *w)
+{
+    work_release(w);
+    if (likely_false(w->pause.duration_us > 0) && !jobs_ending(w->call.worker)) {
+        work_await_writes(w);
+        return false;
+    }
+    if (w->call.verdict != CALL_WAITS)
+        work_reply(w);
+    return true;
+}
+
 /* Restarts a command that needs the whole keyspace. It has left the data unchanged. */
 static void work_restart(struct work *w)
 {
     struct call *c = &w->call;
     c->verdict = CALL_DONE;
-    w->restarted = true;
+    work_growth_leave(w);
     outbuf_clear(&w->out);
     blocking_claim_release(c->worker, w->claim);
     claim_free(w->claim);
     work_keys_forget(w); /* SWAPDB may come before the new claim */
     w->claim = work_claim_for_restart(w);
     w->no_memory = !w->claim;
-    if (w->no_memory || ks_claim(c->ks, w->claim, work_granted, w))
-        return;
-    w->restarting = true;
-    w->job.due_us = UINT64_MAX;
+    (void)work_claim_request(w);
+}
+
+/* Starts the fiber if the result is WORK_ADMITTED. */
+static enum work_admission work_begin(struct work *w)
+{
+    struct worker *worker = w->call.worker;
+    enum work_admission admission = work_await_start(w);
+    if (admission != WORK_ADMITTED)
+        return admission;
+    bool alone = w->no_memory;
+    struct fiber *fiber = alone ? NULL : job_fiber_take(worker, &alone);
+    if (!fiber && !alone)
+        return WORK_WAITS;
+    if (!fiber) {
+        work_refuse(&w->call, REPLY_OOM);
+        return WORK_REJECTED;
+    }
+    admission = work_admit(w);
+    if (admission != WORK_ADMITTED) {
+        job_fiber_give(worker, fiber);
+        return admission;
+    }
+    if (w->claim)
+        ks_claim_begin(w->call.ks, w->claim);
+    w->now_ms = ks_time_renew(w->call.ks);
+    w->fiber = fiber;
+    fiber_start(fiber, work_main, w);
+    return WORK_ADMITTED;
 }
 
 bool work_step(struct job *j)
 {
     struct work *w = container_from(j, struct work, job);
     struct worker *worker = w->call.worker;
-    if (likely_false(w->restarting)) { /* only runs in this state during shutdown */
+    if (likely_false(w->stage == WORK_QUEUED)) { /* only runs in this stage during shutdown */
         w->call.reply = j->reply;
-        work_refuse(&w->call, "ERR the node is shutting down");
+        work_refuse(&w->call, REPLY_SHUTTING_DOWN);
+        return true;
+    }
+    if (likely_false(w->stage == WORK_AWAITS_WRITES)) {
+        work_reply(w);
         return true;
     }
     if (!w->fiber) {
-        bool alone = w->no_memory;
-        if (!alone)
-            w->fiber = job_fiber_take(worker, &alone);
-        if (!w->fiber && !alone)
-            return false;
-        if (!w->fiber) {
-            work_refuse(&w->call, REPLY_OOM);
-            work_end(w);
-            return true;
-        }
-        if (w->claim)
-            ks_claim_begin(w->call.ks, w->claim);
-        w->now_ms = ks_time_renew(w->call.ks);
-        fiber_start(w->fiber, work_main, w);
+        enum work_admission admission = work_begin(w);
+        w->is_rejected = admission == WORK_REJECTED;
+        if (admission != WORK_ADMITTED)
+            return w->is_rejected && work_end(w);
     }
-    if (!work_run_slice(w))
+    if (!work_may_continue_unclaimed(w) || !work_run_slice(w))
         return false;
     job_fiber_give(worker, w->fiber);
     w->fiber = NULL;
@@ -289,8 +312,7 @@ bool work_step(struct job *j)
         work_restart(w);
         return false;
     }
-    work_end(w);
-    return true;
+    return work_end(w);
 }
 
 struct admin_request **work_early_request(struct work *w)

@@ -6,6 +6,10 @@
  * time slice. The reply is built in a separate buffer and sent when it is complete, so the whole
  * command is atomic for other clients.
  *
+ * A command that has waited is admitted again immediately before it begins (admit.h). If it must
+ * wait once more, it gives up its claim meanwhile. Under maxmemory, an lcore runs one long command
+ * at a time that can add data.
+ *
  * A script that leaves the slots of its declared keys claims the whole keyspace. If that claim is
  * granted immediately, the script starts inline, and its client is parked only if it runs long.
  *
@@ -28,12 +32,18 @@ struct lent *call_lend(const struct call *c, struct slice value);
  * turn (admin_ask.h). */
 struct admin_request **work_early_request(struct work *w);
 
+/* For a time-sliced call: pauses clients (pause.h). The reply of the command, or of its
+ * transaction, is sent when all earlier writes have ended, and the pause counts from then. */
+void call_pause_clients(struct call *c, uint64_t duration_us, bool all);
+/* Ends the pause, including one that the call's transaction has begun. */
+void call_unpause_clients(struct call *c);
+
 /* Returns true if the disk is stalled and the call may write without having declared it, as a
  * script without a shebang does. It may read under locks, but must stop and request a claim
  * before its first write, which would make the reads of that slot wait. */
 bool work_awaits_disk(const struct call *c);
 /* For dispatch: takes over a call that needs a claim, and parks its client. If work_awaits_disk(),
- * it postpones the command instead, which is no longer possible under a claim. */
+ * it postpones the command instead. */
 void work_start(struct call *c);
 /* Returns the BUSY error if a script has exceeded busy-reply-threshold, otherwise NULL. Any
  * thread. */
@@ -58,7 +68,8 @@ struct call_stack {
 };
 /* [locked] Called on that fiber before it first yields; claims the locked keys, or their whole
  * slots. Returns false if a conflicting claim is granted or queued, if FLUSHALL has run, if
- * work_awaits_disk(), or when out of memory. The handler must then undo its changes and finish with
+ * work_awaits_disk(), if another long command is adding data under maxmemory, or when out of
+ * memory. The handler must then undo its changes and finish with
  * CALL_NEEDS_CLAIM. */
 bool call_may_continue(struct call *c, bool slots);
 /* [locked] For dispatch: takes over a call that returned CALL_CONTINUES and has set

@@ -85,6 +85,25 @@ bool work_claim_make(struct work *w)
     return w->claim != NULL;
 }
 
+bool work_claim_is_outdated(const struct work *w)
+{
+    bool knows_slots = w->keys_found || !w->whole;
+    return w->claim && knows_slots && w->swaps != ks_swaps(w->call.ks->shared);
+}
+
+void work_claim_follow_swaps(struct work *w)
+{
+    struct call *c = &w->call;
+    if (!work_claim_is_outdated(w))
+        return;
+    claim_free(w->claim);
+    w->claim = NULL;
+    work_keys_forget(w);
+    w->whole = c->paced = c->waits_for_slot = false;
+    w->no_memory = !work_claim_make(w);
+    c->paced = true;
+}
+
 bool work_slots_note(struct work *w)
 {
     struct call *c = &w->call;

@@ -7,7 +7,6 @@
 #include "claim.h"
 #include "clock.h"
 #include "exec_worker.h"
-#include "gate.h"
 #include "metrics.h"
 #include "park.h"
 #include "propagate.h"
@@ -32,6 +31,7 @@ static void early_requests_drop(struct admin_request *ahead)
 static void work_free(struct work *w)
 {
     CHECK(!w->fiber);
+    work_growth_leave(w);
     early_requests_drop(w->early_requests);
     claim_free(w->claim);
     outbuf_clear(&w->out);
@@ -43,32 +43,16 @@ static void work_free(struct work *w)
     free(w);
 }
 
-/* At shutdown, a restarting command may have a grant mail in flight. That mail then frees it. */
+/* At shutdown, a queued command may have a grant mail in flight. That mail then frees it. */
 static void work_job_free(struct job *j)
 {
     struct work *w = container_from(j, struct work, job);
-    w->cancelled = w->restarting && !ks_claim_cancel(w->call.ks, w->claim);
+    w->cancelled = w->stage == WORK_QUEUED && !ks_claim_cancel(w->call.ks, w->claim);
     if (!w->cancelled)
         work_free(w);
 }
 
 /* ---- waiting ---- */
-
-/* A SWAPDB has run since the claim was made, so the keys are in other slots, which the claim does
- * not cover. Replaces the claim. Returns true if the new one was granted immediately, or if the
- * command will fail for lack of memory. */
-static bool claim_again(struct work *w)
-{
-    struct call *c = &w->call;
-    ks_claim_release(c->ks, w->claim);
-    claim_free(w->claim);
-    w->claim = NULL;
-    work_keys_forget(w);
-    w->whole = c->paced = c->waits_for_slot = false;
-    w->no_memory = !work_claim_make(w);
-    c->paced = true;
-    return !w->claim || ks_claim(c->ks, w->claim, work_granted, w);
-}
 
 static void waiting_add(struct work *w)
 {
@@ -83,24 +67,43 @@ static void waiting_remove(struct work *w)
     w->waiting = false;
 }
 
+/* If a SWAPDB has preceded the grant, the keys are in slots that the claim does not cover. Returns
+ * false if the command waits for a new claim. */
+static bool grant_accept(struct work *w)
+{
+    if (!work_claim_is_outdated(w))
+        return true;
+    ks_claim_release(w->call.ks, w->claim);
+    work_claim_follow_swaps(w);
+    return !w->claim || ks_claim(w->call.ks, w->claim, work_granted, w);
+}
+
 static void mail_run(struct mail *mail, void *receiver)
 {
     struct work *w = container_from(mail, struct work, mail);
     waiting_remove(w);
-    if (w->restarting && !w->cancelled) {
-        w->restarting = false;
+    if (w->cancelled) {
+        ks_claim_release(w->call.ks, w->claim);
+        work_free(w);
+        return;
+    }
+    if (!grant_accept(w))
+        return;
+    if (w->stage == WORK_QUEUED) {
+        w->stage = WORK_GRANTED;
         w->job.due_us = 0;
-        return;
+    } else {
+        job_add(&w->job);
     }
-    if (!w->cancelled) {
-        bool knows_slots = w->keys_found || !w->whole;
-        bool swapped = knows_slots && w->swaps != ks_swaps(w->call.ks->shared);
-        if (!swapped || claim_again(w))
-            job_add(&w->job);
-        return;
-    }
-    ks_claim_release(w->call.ks, w->claim);
-    work_free(w);
+}
+
+bool work_claim_request(struct work *w)
+{
+    bool granted = !w->claim || ks_claim(w->call.ks, w->claim, work_granted, w);
+    w->stage = granted ? WORK_GRANTED : WORK_QUEUED;
+    if (!granted)
+        w->job.due_us = UINT64_MAX;
+    return granted;
 }
 
 void work_granted(void *arg)
@@ -198,8 +201,11 @@ static bool work_run_inline(struct work *w)
 {
     struct worker *worker = w->call.worker;
     time_slice_budget(&worker->exec->slice, INLINE_US);
+    w->is_fresh = true;
     do {
-        if (!work_step(&w->job))
+        bool ended = work_step(&w->job);
+        w->is_fresh = false;
+        if (!ended)
             continue;
         session_args_return(w->call.session, &w->args);
         work_free(w);
@@ -268,14 +274,8 @@ static void refuse_busy(struct work *w, const char *text)
         !ks_claim_cancel(c->ks, w->claim))
         return;
     waiting_remove(w);
-    gate_reveals_nothing(s);
     c->reply = &s->reply;
-    if (c->command->flags & CMD_EXEC) {
-        transaction_discard(s);
-        reply_errorf(c->reply, "EXECABORT Transaction discarded because of: %s", text);
-    } else {
-        reply_error(c->reply, text);
-    }
+    work_refuse_busy(c, text);
     work_free(w);
     session_unpark(s);
 }
@@ -331,7 +331,8 @@ static struct claim *claim_locked_keys(struct call *c, bool slots)
 /* Everything that work_take_over() needs is allocated here, where the call can still be undone. */
 bool call_may_continue(struct call *c, bool slots)
 {
-    struct claim *claim = work_awaits_disk(c) ? NULL : claim_locked_keys(c, slots);
+    bool waits = work_awaits_disk(c) || !work_may_grow_now(c);
+    struct claim *claim = waits ? NULL : claim_locked_keys(c, slots);
     if (!claim)
         return false;
     struct work *w = calloc(1, sizeof(*w));
@@ -357,6 +358,7 @@ void work_take_over(struct call *c)
     work_keys_find(w);
     w->request_bytes = slowlog_request_bytes(&w->call, false);
     w->call.paced = true;
+    work_growth_join(w);
     ks_claim_from_locks(c->ks, w->claim);
     repl_unit_swap(c->worker, &w->repl);
     w->deferred = c->worker->exec->deferred;

@@ -30,3 +30,9 @@ static inline enum pause_kind pause_now(const struct worker *w)
         return PAUSE_ALL;
     return client || holds ? PAUSE_WRITES : PAUSE_NONE;
 }
+
+/* Pauses writes, or all commands, for that long from now. An active pause only becomes longer or
+ * stricter. */
+void pause_extend(struct worker *w, uint64_t duration_us, bool all);
+/* Forgets a pause that has timed out, so that the fast paths apply again. */
+void pause_cron(struct worker *w);

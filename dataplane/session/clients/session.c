@@ -485,6 +485,7 @@ bool session_cron(struct worker *w, uint32_t budget)
 {
     tracking_enforce_limit(w);
     client_memory_sweep(w);
+    pause_cron(w);
     w->sessions->cron_left = cron_budget(w, budget);
     return session_cron_go_on(w);
 }
