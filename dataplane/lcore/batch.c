@@ -259,6 +259,9 @@ static void batch_finish_input(struct lcore *l, struct batch_input *in)
     session_flush(s);
     if (!alive || s->flags & (SESSION_CLOSING | SESSION_CLOSE_AFTER_REPLY | SESSION_PARKED))
         return;
+    /* The session may have read its socket directly, after the iteration's time was set. */
+    if (likely_false(!s->input->shared) && s->stream->ops->read_into != NULL)
+        lcore_read_clock(l);
     if (!in->starved || (likely_false(!s->input->shared) && session_input_pending(s)) ||
         s->stream->ops->peek(s->stream).len > 0)
         batch_ready(l, s);

@@ -76,7 +76,7 @@ struct lcore {
     bool cron_goes_on;    /* with the sessions of this background round */
     bool reclaims_lua;    /* script_reclaim_run() has more to do */
     uint32_t turn_rounds; /* for which deferred input has prolonged the turn of the clients */
-    uint64_t wall_read_us;
+    uint64_t wall_due_us; /* the next reading of the wall clock */
     uint64_t keepalive_s;    /* as last told to TCP */
     uint64_t expire_due_us;  /* the next piece of expiry; UINT64_MAX: the next background round */
     uint64_t expire_paid_us; /* when its share of the time will have covered the slices so far */
@@ -113,6 +113,8 @@ void lcore_free(struct lcore *l);
 int lcore_run(void *lcore);
 /* One round without the idle ladder (tests drive this): true when it did something. */
 bool lcore_round(struct lcore *l);
+/* Sets the time of the worker and the keyspace. Call it after taking input, before that runs. */
+void lcore_read_clock(struct lcore *l);
 /* Behind qsbr_offline() and a wait: reads anew what may be gone by now, the configuration. */
 void lcore_online(struct lcore *l);
 /* When the next timer of any kind is due. */

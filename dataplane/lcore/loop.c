@@ -14,6 +14,7 @@
 #include "follower.h"
 #include "gate.h"
 #include "gate_loop.h"
+#include "hot.h"
 #include "idle.h"
 #include "import.h"
 #include "job.h"
@@ -55,7 +56,7 @@
 #define RX_BURSTS_BUS 16 /* per round, while they are full */
 #define MAIL_BURST 256
 #define TIMER_BURST 256
-#define WALL_READ_US 500     /* the wall clock is read when this much has passed */
+#define WALL_READ_US 500     /* the longest interval between two readings of the wall clock */
 #define EXPIRE_BUDGET 192    /* per piece of expiry: some 25 us */
 #define EXPIRE_PRODUCTIVE 16 /* a slice that drops so many local notes is followed by another */
 #define EXPIRE_WINDOW_US 400000
@@ -72,23 +73,32 @@
 #define CLOSE_WAIT_US 1000000 /* at the end: for replies on their way */
 #define RESET_PAUSE_US 100000 /* longer than a line's short losses */
 
-static void lcore_read_clock(struct lcore *l)
+/* Input that took longer than this to receive may have been stalled. */
+constexpr uint64_t STALL_US = 10'000;
+
+/* The simulator stalls the lcore here (tests/nodesim/seams.h). */
+#ifndef LCORE_STAGE
+#define LCORE_STAGE()
+#endif
+
+/* The wall clock is read again as soon as its millisecond can have changed. */
+static hot_noinline void wall_clock_refresh(struct lcore *l)
 {
-    l->worker.now_us = l->net->now_us = clock_now_us();
+    uint64_t left_us = 1000 - (uint64_t)clock_wall_us() % 1000;
+    l->wall_due_us = l->worker.now_us + (left_us < WALL_READ_US ? left_us : WALL_READ_US);
+    (void)clock_wall_refresh_ms();
+    aof_backlog_follow(&l->worker); /* shares this timer, so other iterations pay nothing */
 }
 
-/* Behind the requests of the round. Another lcore may have moved the node's clock on: what it has
- * seen expired is expired here. */
-static void lcore_read_wall_clock(struct lcore *l)
+/* Another lcore may have moved the node's wall clock on. What it has seen expired is expired here.
+ */
+void lcore_read_clock(struct lcore *l)
 {
-    uint64_t now_us = l->worker.now_us;
-    bool due = now_us - l->wall_read_us >= WALL_READ_US;
-    if (due) {
-        l->wall_read_us = now_us;
-        aof_backlog_follow(&l->worker); /* shares this timer, so other iterations pay nothing */
-    }
-    l->worker.now_ms = due ? clock_wall_refresh_ms() : clock_wall_ms();
-    l->worker.ks->now_ms = l->worker.now_ms;
+    struct worker *w = &l->worker;
+    w->now_us = clock_now_us();
+    if (likely_false(w->now_us >= l->wall_due_us))
+        wall_clock_refresh(l);
+    w->ks->now_ms = w->now_ms = clock_wall_ms();
 }
 
 /* Books the cycles since the last call on a stage's counter. */
@@ -431,52 +441,46 @@ static bool lcore_transports_pending(struct lcore *l)
     return true;
 }
 
-bool lcore_round(struct lcore *l)
+/* Takes packets, mail and the bytes of local clients. Returns true if there were any. */
+static bool lcore_input(struct lcore *l)
 {
-    uint64_t start = l->stage_tsc = clock_tsc();
-    lcore_read_clock(l);
-    low_memory_poll(&l->low_memory, &l->worker);
+    l->net->now_us = l->worker.now_us;
+    LCORE_STAGE();
     bool work = lcore_receive(l);
-    lcore_read_wall_clock(l);
+    LCORE_STAGE();
     gate_follow(&l->worker);
     work |= mailbox_run(&l->worker.mailbox, &l->worker, MAIL_BURST) > 0;
+    LCORE_STAGE();
     if (likely_false(l->local.count > 0))
         work |= local_streams_receive(&l->local);
-    tcp_timers(l->tcp, TIMER_BURST);
-    netif_tick(l->net);
-    if (work)
-        stage_end(l, cycles_tcp_in);
-    tcp_deliver(l->tcp);
-    if (l->bus != NULL) {
-        work |= bus_links_run(l->bus);
-        if (bus_links_answered(l->bus))
-            work |= lcore_send(l, work);
+    LCORE_STAGE();
+    return work;
+}
+
+/* Takes the iteration's input, and sets its time. The thread can stall at any point, so two rules
+ * need two readings of the clock:
+ *
+ * - A request is judged by a time after its arrival. Otherwise it could read an expired key, get a
+ *   TTL or a timeout that has already passed, or be served after the end of the lease.
+ * - A timeout is judged by a time before the last poll, or it would miss a reply that has arrived.
+ *   So if the readings are far apart, the lcore polls once more. */
+static bool lcore_input_timed(struct lcore *l)
+{
+    bool work = false;
+    lcore_read_clock(l);
+    for (unsigned polls = 0; polls < 2 && lcore_input(l); polls++) {
+        work = true;
+        lcore_read_clock(l);
+        if (likely_true(l->worker.now_us - l->net->now_us < STALL_US))
+            break;
     }
-    bool served = lcore_commands(l);
-    work |= served;
-    if (l->bus != NULL) /* after the commands: an earlier SUBSCRIBE gets these messages */
-        work |= bus_links_deliver(l->bus);
-    blocking_run(&l->worker);
-    if (l->worker.follower != NULL)
-        work |= follower_run(&l->worker);
-    if (likely_false(l->worker.persistence->imports != NULL))
-        work |= imports_run(&l->worker);
-    work |= apply_run(&l->worker);
-    work |= lcore_cron(l);
-    repl_burst_begin(&l->worker); /* expiry and eviction share a bundle of the log */
-    work |= lcore_expire(l);
-    work |= ks_evict(l->worker.ks);
-    work |= script_log_run(&l->worker);
-    work |= repl_feed_run(&l->worker);
-    work |= replica_links_run(&l->worker);
-    if (likely_false(replica_waits_any(&l->worker)))
-        replica_waits_run(&l->worker);
-    work |= gate_run(&l->worker);
-    work |= session_reap(&l->worker);
-    if (work)
-        stage_end(l, cycles_commands);
-    work |= lcore_send(l, work);
-    work |= lcore_jobs(l, start);
+    return work;
+}
+
+/* Runs the time slices of background work. Returns true if it, or the iteration before it, had any
+ * work. */
+static bool lcore_background(struct lcore *l, uint64_t start, bool work, bool served)
+{
     work |= lcore_snapshot(l, start, work);
     if (likely_false(l->worker.exports != NULL))
         work |= lcore_exports(l, start, work, served);
@@ -484,10 +488,64 @@ bool lcore_round(struct lcore *l)
         work |= scrub_tasks_run(&l->worker, SCRUB_BUDGET_US);
     if (likely_false(l->worker.now_us >= l->defrag.due_us))
         work |= lcore_defrag(l);
-    work |= lcore_turns(l);
+    return lcore_turns(l) || work;
+}
+
+bool lcore_round(struct lcore *l)
+{
+    uint64_t start = l->stage_tsc = clock_tsc();
+    low_memory_poll(&l->low_memory, &l->worker);
+    bool work = lcore_input_timed(l);
+    LCORE_STAGE();
+    tcp_timers(l->tcp, TIMER_BURST);
+    netif_tick(l->net);
+    if (work)
+        stage_end(l, cycles_tcp_in);
+    tcp_deliver(l->tcp);
+    LCORE_STAGE();
+    if (l->bus != NULL) {
+        work |= bus_links_run(l->bus);
+        if (bus_links_answered(l->bus))
+            work |= lcore_send(l, work);
+    }
+    LCORE_STAGE();
+    bool served = lcore_commands(l);
+    work |= served;
+    if (l->bus != NULL) /* after the commands: an earlier SUBSCRIBE gets these messages */
+        work |= bus_links_deliver(l->bus);
+    LCORE_STAGE();
+    blocking_run(&l->worker);
+    if (l->worker.follower != NULL)
+        work |= follower_run(&l->worker);
+    if (likely_false(l->worker.persistence->imports != NULL))
+        work |= imports_run(&l->worker);
+    work |= apply_run(&l->worker);
+    LCORE_STAGE();
+    work |= lcore_cron(l);
+    repl_burst_begin(&l->worker); /* expiry and eviction share a bundle of the log */
+    work |= lcore_expire(l);
+    work |= ks_evict(l->worker.ks);
+    work |= script_log_run(&l->worker);
+    LCORE_STAGE();
+    work |= repl_feed_run(&l->worker);
+    work |= replica_links_run(&l->worker);
+    if (likely_false(replica_waits_any(&l->worker)))
+        replica_waits_run(&l->worker);
+    LCORE_STAGE();
+    work |= gate_run(&l->worker);
+    work |= session_reap(&l->worker);
+    if (work)
+        stage_end(l, cycles_commands);
+    LCORE_STAGE();
+    work |= lcore_send(l, work);
+    LCORE_STAGE();
+    work |= lcore_jobs(l, start);
+    LCORE_STAGE();
+    work = lcore_background(l, start, work, served);
     work |= session_queue_count(&l->ready) > 0 || batch_hot_waits(l);
     work |= lcore_transports_pending(l);
     work |= repl_feed_is_pending(&l->worker);
+    LCORE_STAGE();
     work |= ks_reclaim(l->worker.ks, false, RECLAIM_BUDGET) == KS_RECLAIM_MORE;
     qsbr_quiescent();
     ks_reuse(l->worker.ks);
