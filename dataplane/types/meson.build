@@ -14,7 +14,7 @@ types_needs = [common_dep, keyspace_dep, crypto, pcre2, cc.find_library('m')]
 types_lib = static_library('types',
   'command_sink.c', 'digest.c', 'frozen.c', 'frozen_table.c', 'object.c', 'object_types.c', 'undo_log.c',
   dict_sources, 'encodings/listpack.c', 'encodings/listpack_finder.c', 'encodings/listpack_pairs.c',
-  'encodings/ordered_map.c',
+  'encodings/listpack_backlen.c', 'encodings/ordered_map.c',
   'rdb/dump_payload.c', 'rdb/rdb_decode.c', 'rdb/rdb_encode.c', 'rdb/rdb_module.c', 'rdb/rdb_walk.c',
   'bloom/bloom.c', 'bloom/bloom_chunks.c', 'bloom/bloom_type.c', 'bloom/page_tree.c', 'bloom/rdb_bloom.c',
   json_sources, 'json/json_type.c', 'json/rdb_json.c',
@@ -82,7 +82,7 @@ if cmocka.found()
     executable('types_rdb_json_test', 'json/rdb_json_test.c', dependencies: [types_dep, cmocka]), suite: 'unit')
 
   foreach path : ['bloom/bloom', 'string/bits', 'encodings/dict', 'digest', 'zset/geo', 'hash/hash', 'string/hll', 'set/intset',
-                  'encodings/listpack', 'object', 'encodings/ordered_map', 'list/quicklist', 'hash/rdb_hash',
+                  'encodings/listpack', 'encodings/listpack_backlen', 'object', 'encodings/ordered_map', 'list/quicklist', 'hash/rdb_hash',
                   'stream/rdb_stream', 'rdb/rdb_value', 'zset/rdb_zset', 'set/set', 'stream/xstream', 'zset/zset']
     name = fs.name(path)
     test('types/' + name,

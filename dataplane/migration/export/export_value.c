@@ -6,6 +6,7 @@
 #include "command_sink.h"
 #include "dump_payload.h"
 #include "export_private.h"
+#include "listpack_backlen.h"
 #include "log.h"
 #include "module_keys.h"
 #include "rdb_crc.h"
@@ -89,6 +90,20 @@ static void restore_put(struct outbuf *out, struct slice name, struct rdb_value 
     PUT_TEXT(out, "$7\r\nREPLACE\r\n$6\r\nABSTTL\r\n");
 }
 
+/* A stream's payload has no form of a disputed element that every server reads. */
+static bool is_disputed_stream(const struct rdb_value *value)
+{
+    struct object_iter nodes;
+    struct frozen_item node;
+    if (value->type != OBJ_STREAM)
+        return false;
+    object_iter_init(&nodes, OBJ_STREAM, value->object, nullptr);
+    while (object_iter_next(&nodes, &node) == FROZEN_ITEM)
+        if (listpack_has_disputed(node.name.data))
+            return true;
+    return false;
+}
+
 /* Only slotwire reads every later RDB version. Redis and Valkey have different payloads for field
  * TTLs, and the target's replicas may be either. */
 static bool is_restorable(const struct export *x, const struct entry *e, size_t max_bytes)
@@ -99,7 +114,8 @@ static bool is_restorable(const struct export *x, const struct entry *e, size_t 
     if (rdb_value_version(&value) > RDB_VERSION_WRITTEN &&
         (!x->extended || rdb_value_is_lossy(&value)))
         return false;
-    return object_expanded_bytes(value.type, value.object) <= max_bytes;
+    return object_expanded_bytes(value.type, value.object) <= max_bytes &&
+           !is_disputed_stream(&value);
 }
 
 bool export_small_value(struct export *x, const struct entry *e)

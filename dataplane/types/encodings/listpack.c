@@ -16,14 +16,6 @@ static inline void store_le(uint8_t *p, uint64_t value, unsigned bytes)
     memcpy(p, &value, bytes);
 }
 
-static unsigned backlen_write(uint8_t *p, uint64_t len)
-{
-    unsigned size = backlen_size(len);
-    for (unsigned i = size; i-- > 0; len >>= 7)
-        p[i] = (uint8_t)((len & 127) | (i > 0 ? 128 : 0));
-    return size;
-}
-
 static unsigned integer_write(uint8_t *p, int64_t value)
 {
     if (value >= 0 && value <= 127) {

@@ -29,8 +29,7 @@ static inline uint32_t load_le(const uint8_t *p, unsigned bytes)
     return le32toh(value);
 }
 
-/* The limits are one below the powers of two: Redis' encoder has it so, and a block must be walked
- * with the lengths that it was written with. */
+/* The limits are one below the powers of two, which gives the long form of listpack_backlen.h. */
 static inline unsigned backlen_size(uint64_t len)
 {
     if (len <= 127)
@@ -40,6 +39,14 @@ static inline unsigned backlen_size(uint64_t len)
     if (len < 2097151)
         return 3;
     return len < 268435455 ? 4 : 5;
+}
+
+static inline unsigned backlen_write(uint8_t *p, uint64_t len)
+{
+    unsigned size = backlen_size(len);
+    for (unsigned i = size; i-- > 0; len >>= 7)
+        p[i] = (uint8_t)((len & 127) | (i > 0 ? 128 : 0));
+    return size;
 }
 
 /* Reads backwards from its last byte; bytes used in *size, 0: not a back-length. */

@@ -1,4 +1,5 @@
 #include "rdb_hash.h"
+#include "listpack_backlen.h"
 #include "listpack_pairs.h"
 
 #include <stdckdint.h>
@@ -125,7 +126,9 @@ static enum rdb_result load_compact(struct rdb_decoder *d, size_t len)
         return rdb_decoder_begin(d, 0);
     if (!rdb_decoder_pairs_fit(d, len, d->limits.hash_listpack_entries))
         return rdb_decoder_begin(d, UINT64_MAX);
-    return listpack_pairs_validate(slice_from(d->blob, len)) ? rdb_decoder_adopt(d) : RDB_INVALID;
+    /* The walk converts short back-lengths, and rejects anything else that is invalid. */
+    bool is_usable = listpack_pairs_validate(slice_from(d->blob, len));
+    return is_usable ? rdb_decoder_adopt(d) : rdb_decoder_begin(d, 0);
 }
 
 #define WITH_TTLS "a hash whose fields expire"
@@ -167,7 +170,8 @@ struct rdb_kind rdb_hash_kind(const struct rdb_value *v)
         [RDB_FOR_ALL] = {RDB_HASH, RDB_VERSION_WRITTEN}};
     if (v->frozen ? first_expiry_ms(v) != INT64_MAX : hash_has_times(v->object))
         return with_ttls[v->dialect];
-    bool is_compact = !v->frozen && hash_is_compact(v->object);
+    bool is_compact = !v->frozen && hash_is_compact(v->object) &&
+                      !listpack_has_disputed(container_get(v->object).body);
     return (struct rdb_kind){is_compact ? RDB_HASH_LISTPACK : RDB_HASH, RDB_VERSION_WRITTEN};
 }
 

@@ -2,6 +2,7 @@
 #include "command_sink.h"
 #include "digest_sink.h"
 #include "list.h"
+#include "listpack_backlen.h"
 #include "object_defrag.h"
 #include "rdb_loader.h"
 
@@ -89,8 +90,10 @@ static bool rdb_write(struct rdb_encoder *e, struct rdb_writer *w)
         text->compressed_bytes = (uint32_t)text->body.len;
         text->body.len = e->item.expanded_bytes;
     }
-    /* Redis has plain nodes only from 1 GB on, so a smaller one is written as a listpack. */
-    text->framed = e->item.plain && text->body.len < LISTPACK_BYTES_MAX - 32;
+    /* Redis has plain nodes only from 1 GB on, so a smaller one is written as a listpack if all
+     * servers can read that. */
+    text->framed = e->item.plain && text->body.len < LISTPACK_BYTES_MAX - 32 &&
+                   !listpack_string_is_disputed(text->body.len);
     if (text->framed)
         listpack_frame_one(&text->frame, text->body.len);
     rdb_write_length(w,
@@ -107,16 +110,19 @@ static enum rdb_result read_plain_node(struct rdb_decoder *d, struct rdb_reader 
     return value.len > 0 ? rdb_decoder_add(d, r, value, slice_from(NULL, 0)) : RDB_INVALID;
 }
 
-/* Appends the listpack in d->blob as a node, unless it is empty. */
+static bool can_be_node(struct slice lp)
+{
+    return lp.len <= RDB_ADOPT_BYTES_MAX && listpack_validate(lp, nullptr) &&
+           !listpack_has_disputed(lp.data);
+}
+
+/* Appends the valid listpack in d->blob as a node, unless it is empty. */
 static enum rdb_result node_adopt(struct rdb_decoder *d, struct rdb_reader *r, size_t len)
 {
-    size_t count;
     struct list *l = d->object;
-    if (!listpack_validate(slice_from(d->blob, len), &count))
-        return RDB_INVALID;
     r->budget -= (int64_t)((d->limits.list_compress_depth ? 3 : 1) * len + RDB_ELEMENT_COST);
     quicklist_set_depth(&l->elements, d->limits.list_compress_depth);
-    if (count == 0)
+    if (!listpack_first(d->blob))
         free(d->blob);
     else if (!quicklist_append_listpack(&l->elements, d->blob))
         return RDB_NO_MEMORY;
@@ -132,7 +138,7 @@ static enum rdb_result read_packed_node(struct rdb_decoder *d, struct rdb_reader
         enum rdb_result result = rdb_read_block(r, &d->first, &d->blob, &len);
         if (result != RDB_DONE)
             return result;
-        if (d->row->walk == RDB_WALK_LISTPACK && len <= RDB_ADOPT_BYTES_MAX)
+        if (d->row->walk == RDB_WALK_LISTPACK && can_be_node(slice_from(d->blob, len)))
             return node_adopt(d, r, len);
         if (!rdb_walk_init(&d->walk, d->row->walk, slice_from(d->blob, len)))
             return RDB_INVALID;

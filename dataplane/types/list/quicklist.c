@@ -33,7 +33,8 @@ static bool node_has_room(const struct quicklist_node *n, struct slice value, in
 {
     if (!n || n->plain || n->count >= quicklist_node_count_max(fill))
         return false;
-    return n->bytes + value.len + ELEMENT_OVERHEAD <= quicklist_node_bytes_max(fill);
+    return n->bytes + value.len + ELEMENT_OVERHEAD <= quicklist_node_bytes_max(fill) &&
+           !listpack_string_is_disputed(value.len);
 }
 
 static inline void node_resized(struct quicklist *q, struct quicklist_node *n, size_t bytes)
@@ -131,7 +132,7 @@ static size_t node_room_for(const struct quicklist_node *n, const struct slice *
     size_t count_max = quicklist_node_count_max(fill), fitting = 0;
     for (; fitting < count && n->count + fitting < count_max; fitting++) {
         bytes += values[fitting].len + ELEMENT_OVERHEAD;
-        if (bytes > bytes_max)
+        if (bytes > bytes_max || listpack_string_is_disputed(values[fitting].len))
             break;
     }
     return fitting;

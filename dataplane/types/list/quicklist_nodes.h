@@ -4,15 +4,18 @@
 #pragma once
 #include <stdlib.h>
 #include "frozen_hooks.h"
+#include "listpack_backlen.h"
 #include "quicklist.h"
 
 /* More than the encoding and back-length of any element that fits a node. */
 #define ELEMENT_OVERHEAD 8
 
+/* Returns true if the value needs a plain node. A disputed element gets one under any limit,
+ * because a node is saved as it is. */
 static inline bool value_is_large(struct slice value, int fill)
 {
-    return value.len + ELEMENT_OVERHEAD + LISTPACK_HEADER_BYTES + 1 >
-           quicklist_node_bytes_max(fill);
+    return value.len + ELEMENT_OVERHEAD + LISTPACK_EMPTY_BYTES > quicklist_node_bytes_max(fill) ||
+           listpack_string_is_disputed(value.len);
 }
 
 static inline void node_free(struct quicklist_node *n)

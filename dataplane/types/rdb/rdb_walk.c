@@ -2,7 +2,7 @@
 #include "rdb_read.h"
 #include "check.h"
 #include "intset.h"
-#include "listpack.h"
+#include "listpack_backlen.h"
 
 #define END 0xFF
 
@@ -65,6 +65,8 @@ enum rdb_walk_result rdb_walk_listpack(struct rdb_walk *w, const uint8_t **eleme
         return stored == COUNT_UNKNOWN || stored == w->count ? RDB_WALK_END : RDB_WALK_INVALID;
     }
     size_t size = listpack_entry_check(p, end_of(w) - w->at);
+    if (size == 0)
+        size = listpack_short_entry_check(p, end_of(w) - w->at);
     if (size == 0)
         return RDB_WALK_INVALID;
     *element = p;

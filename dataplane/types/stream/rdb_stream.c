@@ -1,6 +1,7 @@
 #include "rdb_stream.h"
 #include <stdlib.h>
 #include "check.h"
+#include "listpack_backlen.h"
 #include "rdb_loader.h"
 #include "xstream_idmp.h"
 
@@ -23,6 +24,7 @@ enum {
     READ_NODE_ID,
     READ_NODE,
     READ_NODE_WALK,
+    READ_NODE_WIDEN,
     READ_HEAD,
     READ_GROUP,
     READ_GROUP_HEAD,
@@ -133,13 +135,30 @@ static enum rdb_result node_adopt(struct rdb_decoder *d)
     return RDB_DONE;
 }
 
+/* Converts the d->left elements that have short back-lengths, from the end of the node. */
+static enum rdb_result read_node_widen(struct rdb_decoder *d, struct rdb_reader *r)
+{
+    size_t end = d->walk.at;
+    d->walk.at = listpack_widen_step(d->blob, end, &d->left);
+    r->budget -= ELEMENT_COST + (int64_t)(end - d->walk.at);
+    return d->left > 0 ? RDB_DONE : node_adopt(d);
+}
+
+static enum rdb_result node_widen_begin(struct rdb_decoder *d)
+{
+    if (!listpack_fits(d->blob, d->left))
+        return RDB_INVALID;
+    d->stream.due = READ_NODE_WIDEN;
+    return listpack_widen_begin(&d->blob, d->left) ? RDB_DONE : RDB_NO_MEMORY;
+}
+
 static enum rdb_result read_node_walk(struct rdb_decoder *d, struct rdb_reader *r)
 {
     while (r->budget > 0) {
         const uint8_t *element;
         switch (rdb_walk_listpack(&d->walk, &element)) {
         case RDB_WALK_END:
-            return node_adopt(d);
+            return d->left > 0 ? node_widen_begin(d) : node_adopt(d);
         case RDB_WALK_INVALID:
             return RDB_INVALID;
         default:
@@ -147,6 +166,7 @@ static enum rdb_result read_node_walk(struct rdb_decoder *d, struct rdb_reader *
         }
         if (!xstream_check_element(&d->stream.check, element))
             return RDB_INVALID;
+        d->left += listpack_short_entry_check(element, d->walk.last_size) > 0;
         r->budget -= ELEMENT_COST;
     }
     return RDB_PAUSE;
@@ -453,6 +473,7 @@ static enum rdb_result (*const steps[READ_STEPS])(struct rdb_decoder *d, struct 
     [READ_NODE_ID] = read_node_id,
     [READ_NODE] = read_node,
     [READ_NODE_WALK] = read_node_walk,
+    [READ_NODE_WIDEN] = read_node_widen,
     [READ_HEAD] = read_head,
     [READ_GROUP] = read_group,
     [READ_GROUP_HEAD] = read_group_head,

@@ -2,6 +2,7 @@
 #include <math.h>
 #include "command_sink.h"
 #include "digest_sink.h"
+#include "listpack_backlen.h"
 #include "listpack_pairs.h"
 #include "rdb_loader.h"
 #include "zset_compact.h"
@@ -82,7 +83,8 @@ static bool commands(const struct rdb_value *v, struct command_sink *sink)
 
 static struct rdb_kind rdb_kind(const struct rdb_value *v)
 {
-    bool is_compact = !v->frozen && zset_encoding(v->object) == ENC_LISTPACK;
+    bool is_compact = !v->frozen && zset_encoding(v->object) == ENC_LISTPACK &&
+                      !listpack_has_disputed(container_get(v->object).body);
     return (struct rdb_kind){is_compact ? RDB_ZSET_LISTPACK : RDB_ZSET_2, RDB_VERSION_WRITTEN};
 }
 
@@ -140,14 +142,14 @@ static bool load_expect(struct rdb_decoder *d, uint64_t count)
     return count <= (uint64_t)d->limits.zset_listpack_entries || zset_expect(d->object, count);
 }
 
-/* A listpack that is out of order is rebuilt. */
+/* A listpack that is out of order or has short back-lengths is rebuilt. That also rejects an
+ * invalid one. */
 static enum rdb_result load_compact(struct rdb_decoder *d, size_t len)
 {
-    if (!rdb_decoder_pairs_fit(d, len, d->limits.zset_listpack_entries))
-        return rdb_decoder_begin(d, 0);
-    if (!listpack_pairs_validate(slice_from(d->blob, len)))
-        return RDB_INVALID;
-    return compact_is_sorted(d->blob) ? rdb_decoder_adopt(d) : rdb_decoder_begin(d, 0);
+    bool is_usable = rdb_decoder_pairs_fit(d, len, d->limits.zset_listpack_entries) &&
+                     listpack_pairs_validate(slice_from(d->blob, len)) &&
+                     compact_is_sorted(d->blob);
+    return is_usable ? rdb_decoder_adopt(d) : rdb_decoder_begin(d, 0);
 }
 
 static void load_finish(struct rdb_decoder *d)
