@@ -76,7 +76,7 @@ static enum delete_result delete_one(struct call *c, struct delete_request *f,
     struct xstream *s = a->object;
     struct pace pace = call_pacer(c);
     if (f->references == STREAM_REFS_ACKED && stream_entry_is_needed(s, id, &pace))
-        return STILL_NEEDED;
+        return xstream_contains(s, id, &pace) ? STILL_NEEDED : NOT_FOUND;
     struct ordered_pos at = ordered_map_first(&s->groups);
     for (; f->references == STREAM_REFS_DELETE && at.leaf; at = ordered_next(at)) {
         acknowledge(c, f, a, ordered_row(at)->value, id);

@@ -1,4 +1,4 @@
-/* XDELEX and XACKDEL. Replies are those of Redis 8.8. */
+/* XDELEX and XACKDEL. Replies are those of Redis 8.12. */
 #include "one_client.h"
 
 #define ROWS(n, rows) "*" n "\r\n" rows
@@ -47,12 +47,32 @@ static void test_delref(void **state)
 
 static void test_acked(void **state)
 {
-    SAYS("XDELEX s ACKED IDS 3 1-0 4-0 9-0", ROWS("3", ":2\r\n:2\r\n:2\r\n"));
+    SAYS("XDELEX s ACKED IDS 3 1-0 4-0 9-0", ROWS("3", ":2\r\n:2\r\n:-1\r\n"));
     SAYS("XACKDEL s g ACKED IDS 1 1-0", ROWS("1", ":2\r\n"));
     SAYS("XACKDEL s h ACKED IDS 1 1-0", ROWS("1", ":1\r\n"));
     SAYS("XLEN s", ":3\r\n");
     SAYS("XADD t 1-0 a 1", "$3\r\n1-0\r\n");
     SAYS("XDELEX t ACKED IDS 1 1-0", ROWS("1", ":1\r\n"));
+}
+
+static void test_acked_of_a_deleted_entry(void **state)
+{
+    SAYS("XDEL s 1-0", ":1\r\n");
+    SAYS("XDELEX s ACKED IDS 1 1-0", ROWS("1", ":-1\r\n"));
+    SAYS("XACKDEL s g ACKED IDS 1 1-0", ROWS("1", ":1\r\n"));
+    SAYS("XACK s h 1-0", ":1\r\n");
+}
+
+/* With three entries in a node, the first node has enough entries, but all of them are pending. */
+static void test_acked_trim_passes_a_node(void **state)
+{
+    test_node_config(node, "stream-node-max-entries", "3");
+    TEST_SEND(client, "XADD t 1 a 1\r\nXADD t 2 a 1\r\nXADD t 3 a 1\r\nXADD t 4 a 1\r\n"
+                      "XADD t 5 a 1\r\nXGROUP CREATE t g 0\r\nXREADGROUP GROUP g c STREAMS t >\r\n"
+                      "XACK t g 4 5\r\n");
+    test_replies(client, NULL);
+    SAYS("XTRIM t MAXLEN 4 ACKED", ":1\r\n");
+    SAYS("XRANGE t 4 4", "*0\r\n");
 }
 
 static void test_nothing_there(void **state)
@@ -86,8 +106,13 @@ static void test_bad_arguments(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(test_keepref),       TEST(test_delref),        TEST(test_acked),
-        TEST(test_nothing_there), TEST(test_bad_arguments),
+        TEST(test_keepref),
+        TEST(test_delref),
+        TEST(test_acked),
+        TEST(test_nothing_there),
+        TEST(test_bad_arguments),
+        TEST(test_acked_of_a_deleted_entry),
+        TEST(test_acked_trim_passes_a_node),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

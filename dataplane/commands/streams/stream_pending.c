@@ -250,6 +250,14 @@ static struct xstream_nack *claim_nack(struct call *c, struct claimer *by, struc
     return xstream_nack_assign(by->a->object, by->g, nack, id, by->consumer) ? nack : NULL;
 }
 
+/* An AOF rewrite or a slot migration of Redis or Valkey recreates each pending ID with FORCE and
+ * JUSTID, even if its entry is deleted. For an ID that is pending, that command is a removal. */
+static bool restores_pending(const struct call *c, const struct claimer *by,
+                             const struct xstream_nack *nack)
+{
+    return !nack && by->args->force && by->args->just_id && call_is_applied(c);
+}
+
 /* Replies with the entry if it is claimed. An entry that is gone is pending no more. nack is NULL
  * if the ID is not pending. */
 static enum claimed claim_one(struct call *c, struct claimer *by, struct xstream_id id,
@@ -257,7 +265,7 @@ static enum claimed claim_one(struct call *c, struct claimer *by, struct xstream
 {
     struct xstream_entry e;
     enum claimed result;
-    if (!xstream_find(&by->finder, id, &e)) {
+    if (!restores_pending(c, by, nack) && !xstream_find(&by->finder, id, &e)) {
         const struct xstream_nack *gone = repl_is_on(c->worker) ? nack : NULL;
         if (gone && !gone->consumer) /* XCLAIM would need a consumer's name */
             by->changed |= stream_acknowledge(c, by->a, by->g, id);

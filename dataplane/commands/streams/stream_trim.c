@@ -28,8 +28,6 @@ static bool plan_is_complete(const struct trim_plan *p, struct xstream_id next)
 static bool plan_node(struct trim_plan *p, const struct xstream_node *n)
 {
     const struct xstream_trim *trim = &p->args->trim;
-    /* Redis stops after a node that it could not delete entirely, even if ACKED kept entries. */
-    bool is_final = trim->by == XSTREAM_TRIM_LENGTH && p->length - n->live < trim->length;
     struct xstream_entry e;
     if (trim->limit > 0 && p->count + n->live > trim->limit)
         return false;
@@ -51,7 +49,7 @@ static bool plan_node(struct trim_plan *p, const struct xstream_node *n)
         p->prefix += !p->kept_any;
         p->cost += p->kept_any ? STREAM_LOOKUP_COST : 0;
     }
-    return !is_final;
+    return true;
 }
 
 static void plan_make(struct trim_plan *p)
