@@ -58,8 +58,8 @@ FIELDS = ["name", "arity", "flags", "first key", "last key", "step", "ACL catego
 def compare_info(name, ours, theirs):
     found = []
     for i, field in enumerate(FIELDS):
-        if field == "arity" and name == "cluster|replicate" and (ours[i], theirs[i]) == (-3, 3):
-            continue  # Valkey's NO ONE
+        if field == "arity" and name in ("cluster|replicate", "move") and (ours[i], theirs[i]) == (-3, 3):
+            continue  # Valkey's NO ONE and REPLACE
         if ours[i] != theirs[i] and not oracle.differs(f"{name}:{field}"):
             found.append(f"{name}: {field}: {ours[i]!r}, redis: {theirs[i]!r}")
     theirs_by_name = {sub[0]: sub for sub in theirs[9]}

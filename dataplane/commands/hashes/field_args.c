@@ -82,11 +82,19 @@ static unsigned condition_of(struct slice word)
     return 0;
 }
 
+/* Valkey combines XX with GT or LT, as EXPIRE does. */
+static bool conditions_combine(unsigned conditions)
+{
+    return conditions == (EXPIRE_XX | EXPIRE_GT) || conditions == (EXPIRE_XX | EXPIRE_LT);
+}
+
 /* Rejects a malformed HEXPIRE with Redis 7.4's texts. Redis 8's form, with the condition after the
  * fields, remains valid. */
 static bool expire_is_well_formed(struct call *c)
 {
     uint32_t at = condition_of(c->argv[3]) ? 4 : 3;
+    if (c->argc > 6 && conditions_combine(condition_of(c->argv[3]) | condition_of(c->argv[4])))
+        at++;
     int64_t count, left = c->argc - at - 2;
     if (!slice_equal_word(c->argv[at], "fields"))
         return reject(c, "ERR Mandatory argument FIELDS is missing or not at the right position");
@@ -119,7 +127,14 @@ bool field_args_expire(struct call *c, struct field_options *o)
     if (o->fields.count == 0)
         return reject(c, "ERR missing FIELDS argument");
     bool several = o->conditions & (o->conditions - 1);
-    return !several || reject(c, "ERR Multiple condition flags specified");
+    return !several || conditions_combine(o->conditions) ||
+           reject(c, "ERR Multiple condition flags specified");
+}
+
+/* Valkey accepts a repeated option, of which the last counts, and propagates it unchanged. */
+static bool is_conflict(const struct call *c, bool is_given)
+{
+    return is_given && !call_is_applied(c);
 }
 
 /* Parses EX, PX, EXAT or PXAT at argv[*i]. Sets *other if the argument is none of these. Returns
@@ -138,7 +153,7 @@ static bool parse_time(struct call *c, uint32_t *i, struct field_options *o,
     *other = w == count_of(words);
     if (*other)
         return true;
-    if (o->expire != FIELD_EXPIRE_NONE)
+    if (is_conflict(c, o->expire != FIELD_EXPIRE_NONE))
         return reject(c, conflict_error);
     if (*i + 1 == c->argc)
         return reject(c, "ERR missing expire time");
@@ -166,12 +181,12 @@ static bool parse_options(struct call *c, struct field_options *o, const char *k
         } else if (!other) {
             continue;
         } else if (slice_equal_word(word, keep)) {
-            if (o->expire != FIELD_EXPIRE_NONE)
+            if (is_conflict(c, o->expire != FIELD_EXPIRE_NONE))
                 return reject(c, conflict_error);
             o->expire = FIELD_EXPIRE_KEEP;
             i++;
         } else if (is_xx || (sets && slice_equal_word(word, "fnx"))) {
-            if (o->conditions)
+            if (is_conflict(c, o->conditions))
                 return reject(c, "ERR Only one of FXX or FNX arguments can be specified");
             o->conditions = is_xx ? EXPIRE_XX : EXPIRE_NX;
             i++;

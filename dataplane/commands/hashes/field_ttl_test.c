@@ -102,6 +102,7 @@ static void errors_match_redis(void **state)
     SAYS("hexpire h 9223372036854775807 FIELDS 1 a",
          "-ERR invalid expire time in 'hexpire' command\r\n");
     SAYS("hexpire h 1 ZZ FIELDS 1 a", "-ERR unknown argument: ZZ\r\n");
+    SAYS("hexpire none 1 XX GT FIELDS 1 a", "*1\r\n:-2\r\n");
     SAYS("hexpire h 1 NX XX FIELDS 1 a", "-ERR Multiple condition flags specified\r\n");
     SAYS("hexpire h 1 FIELDS 0 a", "-ERR Parameter `numFields` should be greater than 0\r\n");
     SAYS("hexpire h 1 FIELDS 2 a", "-ERR wrong number of arguments\r\n");

@@ -256,10 +256,28 @@ void copy_other_database(struct call *c)
             key_move(&c->keys[1], database_of(c, c->argv[i + 1]));
 }
 
+/* Only Valkey 9.2 has REPLACE, so replicas get a DEL in the target database and a plain MOVE. */
+static void move_replace_propagate(struct call *c, uint16_t database, bool replaced)
+{
+    if (!repl_is_on(c->worker))
+        return;
+    if (replaced) {
+        repl_runs(c->worker, database);
+        call_says(c, SAY_DEL(c->worker->config->lazyfree_lazy_server_del), c->argv[1]);
+        repl_runs(c->worker, c->database);
+    }
+    call_says(c, SAY("MOVE"), c->argv[1], c->argv[2]);
+}
+
 void cmd_move(struct call *c)
 {
     const struct key *from = &c->keys[0], *to = &c->keys[1];
     int64_t database;
+    bool replace = c->argc == 4 && slice_equal_word(c->argv[3], "replace");
+    if (c->argc > 3 && !replace) {
+        command_reply_arity(c);
+        return;
+    }
     if (is_single_database_cluster(c)) {
         reply_error(c->reply, "ERR MOVE is not allowed in cluster mode");
         return;
@@ -271,16 +289,24 @@ void cmd_move(struct call *c)
         return;
     }
     const struct entry *e = ks_find(c->ks, from, KS_READ_NO_STATS);
-    bool moves = e && !ks_find(c->ks, to, KS_READ_NO_STATS);
-    if (moves && !rename_move(c, from, e, to)) {
+    const struct entry *old = e ? ks_find(c->ks, to, KS_READ_NO_STATS) : nullptr;
+    if (!e || (old && !replace)) {
+        reply_i64(c->reply, 0);
+        return;
+    }
+    enum obj_type type = entry_type(e), old_type = old ? entry_type(old) : OBJ_TYPES;
+    if (!rename_move(c, from, e, to)) {
         reply_error(c->reply, REPLY_OOM);
         return;
     }
-    if (moves) {
-        call_notify(c, NOTIFY_GENERIC, "move_from", from);
-        call_notify(c, NOTIFY_GENERIC, "move_to", to);
-    }
-    reply_i64(c->reply, moves);
+    if (old)
+        call_replaced(c, to, type);
+    call_notify(c, NOTIFY_GENERIC, "move_from", from);
+    call_notify(c, NOTIFY_GENERIC, "move_to", to);
+    call_notify_overwritten(c, to, old_type, type);
+    if (replace)
+        move_replace_propagate(c, (uint16_t)database, old);
+    reply_i64(c->reply, 1);
 }
 
 /* ---- COPY ---- */

@@ -40,6 +40,7 @@ bool set_options_parse(struct slice const *argv, uint32_t argc, uint32_t first,
 {
     const struct set_word *words = syntax == SYNTAX_GETEX ? getex_words : set_words;
     unsigned unknown = syntax == SYNTAX_MSETEX ? SET_GET | SET_MATCHES : 0;
+    unsigned exclusive = syntax == SYNTAX_SET_APPLIED ? ~(unsigned)SET_CONDITIONS : ~0u;
     *out = (struct set_options){0};
     for (uint32_t i = first; i < argc; i++) {
         const struct set_word *w = words;
@@ -47,7 +48,7 @@ bool set_options_parse(struct slice const *argv, uint32_t argc, uint32_t first,
         char first_letter = argv[i].len > 0 ? (char)(argv[i].data[0] | ('a' - 'A')) : '\0';
         while (w->word && (w->word[0] != first_letter || !slice_equal_word(argv[i], w->word)))
             w++;
-        if (!w->word || (w->flag & unknown) || (out->flags & w->excluded))
+        if (!w->word || (w->flag & unknown) || (out->flags & w->excluded & exclusive))
             return false;
         out->flags |= w->flag;
         if (!(w->flag & (SET_TIMES | SET_MATCHES)))

@@ -27,7 +27,12 @@ struct set_options {
     struct slice match; /* when one of SET_MATCHES is set */
 };
 
-enum set_syntax { SYNTAX_SET, SYNTAX_GETEX, SYNTAX_MSETEX };
+enum set_syntax {
+    SYNTAX_SET,
+    SYNTAX_SET_APPLIED, /* Redis accepts and propagates some repeated and combined conditions */
+    SYNTAX_GETEX,
+    SYNTAX_MSETEX,
+};
 
 /* Reads argv[first …]; false: a syntax error. */
 bool set_options_parse(struct slice const *argv, uint32_t argc, uint32_t first,

@@ -236,7 +236,8 @@ void cmd_set(struct call *c)
         return;
     }
     struct set_options options;
-    if (!set_options_parse(c->argv, c->argc, 3, SYNTAX_SET, &options)) {
+    enum set_syntax syntax = call_is_applied(c) ? SYNTAX_SET_APPLIED : SYNTAX_SET;
+    if (!set_options_parse(c->argv, c->argc, 3, syntax, &options)) {
         reply_error(c->reply, REPLY_SYNTAX);
         return;
     }
