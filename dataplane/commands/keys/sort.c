@@ -45,6 +45,7 @@ struct sorting {
     bool not_a_number;
     bool no_memory;
     bool unportable;      /* a weight: number_is_portable() */
+    bool has_tie;         /* only for STORE: weights_have_tie() */
     bool read_field_ttls; /* a pattern has named a hash that has fields with a TTL */
     struct text_block *texts;
     uint8_t *name; /* of the key that a pattern gives */
@@ -392,16 +393,29 @@ static void result_push(struct sorting *w, struct list *result, struct slice val
     call_pace(w->call, work_cost(value.len));
 }
 
+/* Returns true if different elements of the sorted rows have equal ALPHA weights. Their order then
+ * depends on the internal order of a set, and on the sort algorithm, which is not stable in Redis
+ * and Valkey. Numeric ties are broken by the elements. */
+static bool weights_have_tie(struct sorting *w)
+{
+    if (!w->sort.alpha || !w->sort.by_pattern)
+        return false;
+    for (size_t i = 1; i < w->count; i++) {
+        const struct sort_item *a = w->order[i - 1].item, *b = w->order[i].item;
+        if (slice_equal(a->by, b->by) && !slice_equal(a->value, b->value))
+            return true;
+        sorting_pace(w, work_cost(a->by.len + a->value.len));
+    }
+    return false;
+}
+
 /* Returns true if a replica cannot repeat the command and needs its result instead. */
 static bool result_is_propagated(const struct sorting *w)
 {
     const struct call *c = w->call;
     const struct sort *s = &w->sort;
     /* Expired fields were skipped, not deleted. Later servers would reject such a weight. */
-    if (w->read_field_ttls || w->unportable)
-        return true;
-    /* Equal weights leave elements in the order of the set, which differs between nodes. */
-    if (w->type == OBJ_SET && s->alpha && s->by_pattern)
+    if (w->read_field_ttls || w->unportable || w->has_tie)
         return true;
     /* A Redis 7.0 replica in a cluster would reject the patterns. */
     return c->worker->node->cluster && (s->get_count > 0 || sort_reads_any_key(c->argv, c->argc));
@@ -539,6 +553,7 @@ static void sort_run(struct sorting *w)
     if (!w->sort.keep_order) {
         items_weigh(w);
         w->no_memory |= !w->not_a_number && !sort_order(c, &w->sort, w->order, w->count);
+        w->has_tie = w->sort.store && !w->no_memory && weights_have_tie(w);
     }
     if (w->no_memory)
         reply_error(c->reply, REPLY_OOM);

@@ -196,7 +196,7 @@ void cmd_xadd(struct call *c)
 void cmd_xtrim(struct call *c)
 {
     struct aggregate a;
-    struct stream_trim_args t = {.limited = false};
+    struct stream_trim_args t = {};
     for (uint32_t at = 2; at < c->argc; at++) {
         enum stream_arg taken = arg_stream_trim(c, &at, &t);
         if (taken == STREAM_ARG_OTHER)
@@ -405,19 +405,27 @@ static void stream_close_as_restore(struct call *c, struct aggregate *a)
     if (payload.data)
         call_says(c, SAY("RESTORE"), c->argv[1], SAY_I64(expiry_ms), payload, SAY("REPLACE"),
                   SAY("ABSTTL"));
+    else
+        repl_command(c->worker, c->argv, c->argc);
     free((void *)payload.data);
 }
 
-/* Also lowers the count of each group that has read more. */
-static void entries_added_set(struct call *c, struct xstream *s, int64_t count)
+/* Also lowers the count of each group that has read more. Not every server does, so that is
+ * propagated. Returns true if there was such a group. */
+static bool entries_added_set(struct call *c, struct xstream *s, int64_t count)
 {
+    bool lowered = false;
     s->entries_added = (uint64_t)count;
     for (struct ordered_pos at = ordered_map_first(&s->groups); at.leaf; at = ordered_next(at)) {
         const struct xstream_group *g = ordered_row(at)->value;
-        if (g->entries_read > count) /* the lookup lets frozen views save the group */
+        if (g->entries_read > count) { /* the lookup lets frozen views save the group */
             xstream_group_find(s, slice_from(g->name, g->name_len))->entries_read = count;
+            stream_says_last_id(c, &c->keys[0], g);
+            lowered = true;
+        }
         call_pace(c, 1);
     }
+    return lowered;
 }
 
 /* XADD may reuse the IDs of deleted entries that are still pending, which CLAIM has written off. */
@@ -456,14 +464,15 @@ void cmd_xsetid(struct call *c)
     if (xstream_id_compare(args.id, s->last_id) < 0)
         deleted_ids_release(c, s);
     s->last_id = args.id;
-    if (args.entries_added != -1)
-        entries_added_set(c, s, args.entries_added);
+    bool lowered = args.entries_added != -1 && entries_added_set(c, s, args.entries_added);
     if (!xstream_id_is_zero(args.max_deleted_id))
         s->max_deleted_id = args.max_deleted_id;
     if (restores)
         stream_close_as_restore(c, &a);
     else
         aggregate_close(c, &a, true);
+    if (lowered && !restores && repl_is_on(c->worker))
+        repl_command(c->worker, c->argv, c->argc);
     call_notify(c, NOTIFY_STREAM, "xsetid", &c->keys[0]);
     reply_ok(c->reply);
 }

@@ -140,7 +140,6 @@ static bool trim_limit(struct call *c, struct slice text, struct stream_trim_arg
         return false;
     }
     t->trim.limit = (uint64_t)limit;
-    t->limited = true;
     return true;
 }
 
@@ -161,8 +160,10 @@ enum stream_arg arg_stream_trim(struct call *c, uint32_t *at, struct stream_trim
     struct slice word = c->argv[*at];
     uint32_t more = c->argc - 1 - *at;
     bool by_id = slice_equal_word(word, "minid");
-    if (more > 0 && slice_equal_word(word, "limit"))
-        return trim_limit(c, c->argv[++*at], t) ? STREAM_ARG_TAKEN : STREAM_ARG_WRONG;
+    if (more > 0 && slice_equal_word(word, "limit")) {
+        t->limit_at = ++*at;
+        return trim_limit(c, c->argv[*at], t) ? STREAM_ARG_TAKEN : STREAM_ARG_WRONG;
+    }
     if (more == 0 || (!by_id && !slice_equal_word(word, "maxlen"))) {
         if (t->references_given || !stream_references_parse(word, &t->references))
             return STREAM_ARG_OTHER;
@@ -199,7 +200,7 @@ bool arg_stream_trim_end(struct call *c, struct stream_trim_args *t, bool requir
         error = "ERR syntax error, LIMIT cannot be used without specifying a trimming strategy";
     else if (required && t->trim.by == XSTREAM_TRIM_NONE)
         error = "ERR syntax error, XTRIM must be called with MAXLEN or MINID";
-    else if (t->limited && !t->trim.approx && !call_is_applied(c))
+    else if (t->limit_at && !t->trim.approx && !call_is_applied(c))
         error = "ERR syntax error, LIMIT cannot be used without the special ~ option";
     if (error) {
         reply_error(c->reply, error);
@@ -208,7 +209,7 @@ bool arg_stream_trim_end(struct call *c, struct stream_trim_args *t, bool requir
     /* A primary names exactly what it has trimmed, and leaves the words for the limit behind. */
     if (call_is_applied(c))
         t->trim.limit = 0;
-    else if (!t->limited && t->trim.approx)
+    else if (!t->limit_at && t->trim.approx)
         t->trim.limit = limit_by_default(c);
     return true;
 }

@@ -36,8 +36,8 @@ struct stream_trim_args {
     struct xstream_trim trim;
     enum stream_references references;
     bool references_given;
-    bool limited; /* LIMIT was given */
     uint32_t threshold_at;
+    uint32_t limit_at; /* index of the last LIMIT's count; 0: there is none */
 };
 enum stream_arg { STREAM_ARG_TAKEN, STREAM_ARG_OTHER, STREAM_ARG_WRONG };
 enum stream_arg arg_stream_trim(struct call *c, uint32_t *at, struct stream_trim_args *t);

@@ -8,6 +8,7 @@
 struct group_args {
     bool make_stream;
     int64_t entries_read;
+    uint32_t entries_read_at; /* index into argv */
 };
 
 /* The options behind argv[4]. False: an error was replied. */
@@ -20,6 +21,7 @@ static bool parse_options(struct call *c, bool may_make, struct group_args *g)
         } else if (at + 1 < c->argc && slice_equal_word(c->argv[at], "entriesread")) {
             if (!arg_i64(c, c->argv[++at], &g->entries_read))
                 return false;
+            g->entries_read_at = at;
             if (g->entries_read < 0 && g->entries_read != XSTREAM_READ_UNKNOWN) {
                 reply_error(c->reply, "ERR value for ENTRIESREAD must be positive or -1");
                 return false;
@@ -63,6 +65,14 @@ static int64_t read_at_most(const struct xstream *s, int64_t read)
     return read > (int64_t)s->entries_added ? (int64_t)s->entries_added : read;
 }
 
+/* Valkey and Redis 7 do not limit ENTRIESREAD, so replicas get the count that the group has. */
+static void entries_read_propagate(struct call *c, const struct group_args *args,
+                                   const struct xstream_group *g)
+{
+    if (g->entries_read != args->entries_read && repl_is_on(c->worker))
+        call_says_with(c, &(struct say_word){args->entries_read_at, SAY_I64(g->entries_read)}, 1);
+}
+
 void cmd_xgroup_create(struct call *c)
 {
     struct aggregate a;
@@ -96,6 +106,7 @@ void cmd_xgroup_create(struct call *c)
         reply_error(c->reply, REPLY_OOM);
         return;
     }
+    entries_read_propagate(c, &args, g);
     call_notify(c, NOTIFY_STREAM, "xgroup-create", &c->keys[0]);
     reply_ok(c->reply);
 }
@@ -121,6 +132,7 @@ void cmd_xgroup_setid(struct call *c)
     g->last_id = id;
     g->entries_read = read_at_most(stream_of(&a), args.entries_read);
     aggregate_close(c, &a, true);
+    entries_read_propagate(c, &args, g);
     call_notify(c, NOTIFY_STREAM, "xgroup-setid", &c->keys[0]);
     reply_ok(c->reply);
 }

@@ -5,6 +5,29 @@
 #include "reserve.h"
 #include "stream_args.h"
 
+/* Like call_says_with(), but omits each LIMIT before argv[options_end]. Only a replica accepts it
+ * together with "=", so a tool that replays the stream or the AOF as a client would lose the write.
+ * No argument of another option of such a command can be "LIMIT". */
+static void says_without_limit(struct call *c, uint32_t options_end, const struct say_word *words,
+                               uint32_t count)
+{
+    struct slice few[16];
+    struct slice *argv = c->argc <= count_of(few) ? few : must_malloc(c->argc * sizeof(*argv));
+    memcpy(argv, c->argv, c->argc * sizeof(*argv));
+    for (uint32_t i = 0; i < count; i++)
+        argv[words[i].at] = words[i].word;
+    uint32_t argc = 2;
+    for (uint32_t i = 2; i < c->argc; i++) {
+        if (i < options_end && slice_equal_word(argv[i], "limit"))
+            i++;
+        else
+            argv[argc++] = argv[i];
+    }
+    repl_command(c->worker, argv, argc);
+    if (argv != few)
+        free(argv);
+}
+
 void stream_says_trimmed(struct call *c, const struct xstream *s, const struct stream_trim_args *t,
                          uint32_t id_at, struct xstream_id id)
 {
@@ -26,7 +49,10 @@ void stream_says_trimmed(struct call *c, const struct xstream *s, const struct s
         words[count++] = (struct say_word){t->threshold_at - 1, SAY("=")};
         words[count++] = (struct say_word){t->threshold_at, kept};
     }
-    call_says_with(c, words, count);
+    if (t->limit_at)
+        says_without_limit(c, t->limit_at, words, count);
+    else
+        call_says_with(c, words, count);
 }
 
 void stream_says_added(struct call *c, struct xstream_id id, uint32_t pairs_at)

@@ -21,6 +21,7 @@ struct results {
     const void **sorted; /* pointers to them, in the order of the reply; then to discarded ones */
     uint64_t count, room;
     const struct found *bound; /* NULL until places are discarded */
+    bool has_borderline;       /* only for a store: geo_sieve_is_borderline() */
 };
 
 /* ---- searching ---- */
@@ -97,6 +98,7 @@ static bool reach_search(struct call *c, const struct geo_search *s, const struc
                 zset_iter_init(&it, z, span->first, false);
             CHECK(zset_iter_next(&it, &place.item));
             place.point = geo_point_of(place.item.score);
+            r->has_borderline |= s->store && geo_sieve_is_borderline(&sieve, place.point);
             if (geo_sieve_takes(&sieve, place.point, &place.distance_m) &&
                 (!r->bound || compare_distance(&s->sort, &place, r->bound) < 0))
                 found_keep(r, &place);
@@ -184,13 +186,26 @@ static bool numbers_are_portable(const struct call *c)
     return true;
 }
 
+/* Returns true if a replica could reject the command, or store another set than z. */
+static bool result_is_propagated(const struct call *c, const struct geo_search *s,
+                                 const struct results *r, const struct zset *z)
+{
+    bool is_cut = s->limit > 0 && r->count == s->limit;
+    /* The last bits of a distance depend on the server's version, C library and CPU. They also
+     * decide which places COUNT drops, and so does an unstable sort. */
+    bool depends_on_distances = s->store_distance || r->has_borderline || is_cut;
+    bool has_duplicates = zset_count(z) < r->count; /* on which Redis fails an assertion */
+    return depends_on_distances || has_duplicates || s->shape.polygon || !numbers_are_portable(c);
+}
+
 static void results_store(struct call *c, const struct geo_search *s, const struct results *r)
 {
     struct zset *z = results_to_zset(c, s, r);
     const char *event = s->family == GEO_SEARCH ? "geosearchstore" : "georadiusstore";
+    bool as_result = z && result_is_propagated(c, s, r, z);
     if (!z)
         reply_error(c->reply, REPLY_OOM);
-    else if (zset_store(c, s->store, z, event) && (s->shape.polygon || !numbers_are_portable(c)))
+    else if (zset_store(c, s->store, z, event) && as_result)
         propagate_stored(c, s->store);
 }
 

@@ -29,8 +29,11 @@ enum algebra_flags {
 #define SOURCES_INLINE 8
 
 struct algebra {
-    bool unportable; /* a weight: number_is_portable() */
-    unsigned flags;  /* enum algebra_flags */
+    bool unportable;      /* a weight: number_is_portable() */
+    bool has_nan_product; /* infinity was multiplied by 0 */
+    bool order_varies;    /* a replica may add up the sources in another order */
+    bool sum_varies;      /* and that may round differently */
+    unsigned flags;       /* enum algebra_flags */
     struct source *sources;
     uint32_t count;
     enum aggregate_by aggregate;
@@ -248,11 +251,25 @@ static bool sources_sort_by(struct call *c, struct source *sources, uint32_t cou
     return done;
 }
 
+/* Redis and Valkey order the sources with qsort(), which is not stable in every C library. The
+ * order of the first two terms of a sum does not matter. */
+static bool sorted_sources_have_tie(const struct algebra *a)
+{
+    for (uint32_t i = 2; i < a->count; i++)
+        if (a->sources[i - 2].count > 0 && a->sources[i - 1].count == a->sources[i].count)
+            return true;
+    return false;
+}
+
 /* Smaller sources come first, equal ones as given: sums of floating point depend on the order.
  * False: no memory. */
 static bool sources_sort(struct call *c, struct algebra *a)
 {
-    return sources_sort_by(c, a->sources, a->count, &(struct call_order){compare_count, NULL});
+    if (!sources_sort_by(c, a->sources, a->count, &(struct call_order){compare_count, NULL}))
+        return false;
+    a->order_varies =
+        a->flags & ALGEBRA_STORE && a->aggregate == AGGREGATE_SUM && sorted_sources_have_tie(a);
+    return true;
 }
 
 /* About how many members are looked at: those of all sources, or those of the smallest in each. */
@@ -268,11 +285,24 @@ static uint64_t algebra_steps(const struct algebra *a, bool intersection)
 
 /* ---- scores ---- */
 
+/* Returns true if a sum of count such terms is exact in any order. */
+static bool adds_exactly(double term, uint32_t count)
+{
+    constexpr double exact_integer_max = 0x1p53;
+    return fabs(term) * count < exact_integer_max && term == (double)(int64_t)term;
+}
+
 /* Infinity times 0, and infinities that cancel out, are 0. AGGREGATE COUNT sums the weights. */
-static double weighted(const struct algebra *a, const struct source *s, double score)
+static double weighted(struct algebra *a, const struct source *s, double score)
 {
     double product = a->aggregate == AGGREGATE_COUNT ? s->weight : score * s->weight;
-    return isnan(product) ? 0 : product;
+    if (likely_false(isnan(product))) {
+        a->has_nan_product = true;
+        return 0;
+    }
+    if (likely_false(a->order_varies))
+        a->sum_varies |= !adds_exactly(product, a->count);
+    return product;
 }
 
 static double combined(enum aggregate_by by, double a, double b)
@@ -320,8 +350,7 @@ struct candidates {
 };
 
 /* Reads and filters up to max members. Returns false if there were none. */
-static bool candidates_next(struct call *c, const struct algebra *a, struct candidates *b,
-                            uint64_t max)
+static bool candidates_next(struct call *c, struct algebra *a, struct candidates *b, uint64_t max)
 {
     struct slice members[ZSET_BATCH] = {0};
     double scores[ZSET_BATCH];
@@ -354,7 +383,7 @@ static bool candidates_next(struct call *c, const struct algebra *a, struct cand
     return b->read > 0;
 }
 
-static bool filter(struct call *c, const struct algebra *a, struct zset_rows *rows, bool intersects)
+static bool filter(struct call *c, struct algebra *a, struct zset_rows *rows, bool intersects)
 {
     struct candidates b = {.intersects = intersects};
     if (!a->sources[0].object)
@@ -432,6 +461,14 @@ static bool difference_of(struct call *c, struct algebra *a, struct zset_rows *r
 
 typedef bool (*algebra_fn)(struct call *c, struct algebra *a, struct zset_rows *rows);
 
+/* Returns true if a replica could reject the command, or store other scores. In an intersection,
+ * Redis and earlier versions of Valkey take infinity times 0 for 0 only in the smallest source. */
+static bool result_is_propagated(const struct algebra *a, bool intersection)
+{
+    return a->aggregate == AGGREGATE_COUNT || a->unportable || a->sum_varies ||
+           (intersection && a->has_nan_product);
+}
+
 /* Of a STORE command the event is its name. */
 static void algebra_command(struct call *c, unsigned flags, algebra_fn result_of)
 {
@@ -459,7 +496,7 @@ static void algebra_command(struct call *c, unsigned flags, algebra_fn result_of
         if (!done)
             reply_error(c->reply, REPLY_OOM);
         else if (result && zset_store(c, &c->keys[0], result, c->command->name) &&
-                 (a.aggregate == AGGREGATE_COUNT || a.unportable))
+                 result_is_propagated(&a, result_of == intersection_of))
             propagate_stored(c, &c->keys[0]);
     }
     sources_free(&a);

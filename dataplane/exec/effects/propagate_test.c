@@ -117,17 +117,6 @@ static void test_xcfgset_with_the_initial_limits(void **state)
     LOGS(f->c, "XCFGSET s IDMP-MAXSIZE 100\r\n", "");
 }
 
-/* Elements with equal weights stay in the order of the set, which differs between nodes. */
-static void test_sort_of_a_set_with_ties(void **state)
-{
-    struct fixture *f = *state;
-    LOGS(f->c, "SADD s 2 1\r\nRPUSH l 2 1\r\n", "SADD s 2 1\nRPUSH l 2 1\n");
-    LOGS(f->c, "SORT s BY w_* ALPHA STORE d\r\n", "MULTI\nDEL d\nRPUSH d 1 2\nEXEC\n");
-    LOGS(f->c, "SORT s BY w_* STORE d\r\n", "SORT s BY w_* STORE d\n");
-    LOGS(f->c, "SORT s BY nosort ALPHA STORE d\r\n", "SORT s BY nosort ALPHA STORE d\n");
-    LOGS(f->c, "SORT l BY w_* ALPHA STORE d\r\n", "SORT l BY w_* ALPHA STORE d\n");
-}
-
 /* The last argument is long, so that no buffer for the whole command has the size of the entry. */
 static void test_stream_that_cannot_be_stored(void **state)
 {
@@ -697,7 +686,6 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_pfadd_that_meets_corruption, setup, teardown),
         cmocka_unit_test_setup_teardown(test_duplicate_xadd, setup, teardown),
         cmocka_unit_test_setup_teardown(test_xcfgset_with_the_initial_limits, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_sort_of_a_set_with_ties, setup, teardown),
         cmocka_unit_test_setup_teardown(test_stream_that_cannot_be_stored, setup, teardown),
         cmocka_unit_test_setup_teardown(test_conditions, setup, teardown),
         cmocka_unit_test_setup_teardown(test_renamed, setup, teardown),

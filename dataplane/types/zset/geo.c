@@ -266,6 +266,24 @@ bool geo_sieve_takes(const struct geo_sieve *sieve, struct geo_point p, double *
     return s->is_box || s->polygon || !(*distance > s->radius * s->unit_m);
 }
 
+static bool is_nearly(double distance_m, double limit_m)
+{
+    constexpr double rounding_max_m = 1e-5; /* rounding errors are a few nanometres */
+    return fabs(distance_m - limit_m) < rounding_max_m;
+}
+
+bool geo_sieve_is_borderline(const struct geo_sieve *sieve, struct geo_point p)
+{
+    const struct geo_shape *s = &sieve->shape;
+    if (s->polygon || is_far(sieve, p))
+        return false;
+    if (!s->is_box)
+        return is_nearly(distance_m(s->center, sieve->center_lat_cos, p), s->radius * s->unit_m);
+    struct geo_point beside = {s->center.lon, p.lat};
+    return is_nearly(lat_distance_m(p.lat, s->center.lat), s->height * s->unit_m / 2) ||
+           is_nearly(geo_distance_m(p, beside), s->width * s->unit_m / 2);
+}
+
 /* Coordinates that the shape reaches to. Meridians are closest on the side of the pole. */
 static struct geo_area shape_bounds(const struct geo_shape *s)
 {

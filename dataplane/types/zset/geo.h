@@ -64,6 +64,9 @@ struct geo_sieve {
 struct geo_sieve geo_sieve_make(const struct geo_shape *s);
 /* False: outside; else the distance from the centre. */
 bool geo_sieve_takes(const struct geo_sieve *s, struct geo_point p, double *distance_m);
+/* Returns true if p is so close to the edge of a circle or box that rounding may decide whether it
+ * is inside. */
+[[nodiscard]] bool geo_sieve_is_borderline(const struct geo_sieve *s, struct geo_point p);
 
 /* min <= score < max */
 struct geo_range {
