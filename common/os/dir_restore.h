@@ -36,10 +36,10 @@ uint64_t dir_identity(int fd);
 bool dir_locate(const char *home, int fd, char path[PATH_MAX]);
 /* Call it before replacing a file that the node has not written: keeps the file as
  * NAME.foreign-INODE, and logs that. Returns false, with errno, on failure. */
-bool foreign_file_keep(int dir_fd, const char *name);
+[[nodiscard]] bool foreign_file_keep(int dir_fd, const char *name);
 
 /* Opens the directory at an absolute path, after creating it and its parents durably if they are
  * missing. It must be on the mount of former_fd, the directory that was there before, because
  * a file system that has been unmounted must not be replaced by the disk below it. Returns -1, with
  * the reason in error, on failure. */
-int dir_restore(const char *path, int former_fd, char error[DIR_RESTORE_ERROR_SIZE]);
+[[nodiscard]] int dir_restore(const char *path, int former_fd, char error[DIR_RESTORE_ERROR_SIZE]);

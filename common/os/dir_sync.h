@@ -5,6 +5,6 @@
 
 /* Opens a directory, relative to at_fd, for dir_sync() and for calls such as openat(). */
 int dir_open(int at_fd, const char *path);
-bool dir_sync(int dir_fd);
+[[nodiscard]] bool dir_sync(int dir_fd);
 /* Syncs the directory that contains path. */
-bool dir_sync_of(const char *path);
+[[nodiscard]] bool dir_sync_of(const char *path);

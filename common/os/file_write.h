@@ -7,7 +7,7 @@
 
 /* Writes all the bytes, also across signals and short writes. Returns false, with errno, if it has
  * written fewer. */
-static inline bool file_write_all(int fd, struct slice bytes)
+[[nodiscard]] static inline bool file_write_all(int fd, struct slice bytes)
 {
     while (bytes.len > 0) {
         ssize_t done = write(fd, bytes.data, bytes.len);

@@ -42,7 +42,7 @@ static const char *marker_read(const char *marker, char text[TEXT_SIZE])
 }
 
 /* The name is synced first: on a full disk, an empty marker still prevents the start. */
-static bool marker_write(const char *marker, const char *named, const char *current)
+[[nodiscard]] static bool marker_write(const char *marker, const char *named, const char *current)
 {
     char text[TEXT_SIZE];
     struct stat directory = {0};
@@ -72,13 +72,14 @@ void outdated_path_record(struct outdated_path *seen, const char *home, const ch
         log_warning("Cannot write %s: %s. A start at the old path may not notice that the data is "
                     "elsewhere",
                     marker, strerror(errno));
+        /* The warning above covers a failure. */
         (void)marker_write(marker_name(current, ORIGIN, marker), home, current);
     }
     if (seen->unmarked)
         seen->unmarked = !marker_write(marker_name(home, INSIDE, marker), current, current);
     for (size_t i = 0; i < count_of(suffixes) && !renamed; i++)
         if (access(marker_name(home, suffixes[i], marker), F_OK) == 0 && unlink(marker) == 0)
-            (void)dir_sync_of(marker);
+            (void)dir_sync_of(marker); /* marker_counts() disregards one that reappears */
 }
 
 /* Returns true if the marker exists, and the directory that it describes is not at that path. */

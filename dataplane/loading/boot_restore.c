@@ -78,7 +78,8 @@ static void label_make(const struct stat *backup, char label[LABEL_SIZE])
              (unsigned)(backup->st_ctim.tv_nsec / 1000000));
 }
 
-static bool file_set_aside(const char *name, const char *label, char error[ERROR_SIZE])
+[[nodiscard]] static bool file_set_aside(const char *name, const char *label,
+                                         char error[ERROR_SIZE])
 {
     char aside[PATH_MAX];
     snprintf(aside, sizeof(aside), "%s.%s", name, label);
@@ -88,8 +89,8 @@ static bool file_set_aside(const char *name, const char *label, char error[ERROR
     return true;
 }
 
-static bool restore(const struct config *config, const char *name, int fd, boot_busy_fn busy,
-                    char error[ERROR_SIZE])
+[[nodiscard]] static bool restore(const struct config *config, const char *name, int fd,
+                                  boot_busy_fn busy, char error[ERROR_SIZE])
 {
     char label[LABEL_SIZE];
     struct stat backup;

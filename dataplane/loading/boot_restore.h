@@ -13,4 +13,4 @@ struct config;
 typedef void (*boot_busy_fn)(unsigned long now_us, const char *status);
 
 /* Returns true if there is no backup to restore or it is in place; otherwise logs the reason. */
-bool boot_restore(const struct config *config, boot_busy_fn busy);
+[[nodiscard]] bool boot_restore(const struct config *config, boot_busy_fn busy);

@@ -23,6 +23,7 @@
 #include "log.h"
 #include "persistence_worker.h"
 #include "repl_log.h"
+#include "request.h"
 
 #define TELL_US 30000000
 #define RETRY_US 100000
@@ -51,7 +52,7 @@ static void rest(long us)
 void aof_fatal(const struct aof *a, const char *what)
 {
     log_warning("The append-only file cannot be %s: %s. Exiting...", what, strerror(errno));
-    (void)aof_doubt_note(a);
+    (void)aof_doubt_note(a); /* it may exist already */
     rest(LOG_FLUSH_US); /* the control thread writes that out */
     _exit(EXIT_FAILURE);
 }
@@ -131,7 +132,7 @@ static ssize_t parts_write(int fd, const struct slice *parts, unsigned count, si
 
 /* Returns the number of parts that it has appended: all, unless aof_error() ends the retries. The
  * file then ends after a whole part. */
-static unsigned parts_append(struct aof *a, const struct slice *parts, unsigned count)
+[[nodiscard]] static unsigned parts_append(struct aof *a, const struct slice *parts, unsigned count)
 {
     if (aof_is_lost(a))
         return 0;
@@ -205,11 +206,22 @@ static bool log_append(struct aof *a, uint64_t max)
     return count > 0 && whole == count;
 }
 
+bool aof_select_write(struct aof *a)
+{
+    char text[REQUEST_SELECT_SIZE];
+    if (a->select_due &&
+        aof_append_text(a, slice_from(text, request_print_select(text, a->first_database))))
+        a->select_due = false;
+    return !a->select_due;
+}
+
 uint64_t aof_copy(struct aof *a, uint64_t max)
 {
     uint64_t left = max;
     if (!a->log.block)
         return 0; /* there was no cut yet */
+    if (!aof_select_write(a))
+        return 0;
     for (bool more = true; more && left > 0;) {
         struct slice part = part_peek(a, &a->log, left), note;
         if (aof_note_next(a, &note) == a->log.offset) {

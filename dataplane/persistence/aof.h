@@ -112,6 +112,8 @@ struct aof {
     uint64_t rewrite_seq;    /* the increment that follows the base under way */
     uint64_t cut_history;    /* aof_history() of that base */
     bool disjoint;           /* the files do not go on with each other until there is a new base */
+    bool select_due;         /* see aof_select_write() */
+    uint16_t first_database; /* of the file */
     bool in_doubt;           /* when they were opened, the files could not be made durable */
     uint64_t synced_size;    /* of the last increment */
     uint64_t torn_bytes;     /* of the incomplete command that the loader has truncated */
@@ -197,7 +199,8 @@ void aof_warn_unread(const struct config *config);
 void aof_warn_newer_rdb(const struct aof *a);
 /* Before aof_open(): moves the AOF's files, if there are any, into the subdirectory `label` of
  * appenddirname. Returns false, with the reason in error, if that fails or a node uses them. */
-bool aof_set_aside(const struct config *config, const char *label, char error[AOF_ERROR_SIZE]);
+[[nodiscard]] bool aof_set_aside(const struct config *config, const char *label,
+                                 char error[AOF_ERROR_SIZE]);
 /* With the manifest read, or a new one written. Its base is then a copy of appendfilename in dir,
  * which is how Redis before 7.0 had it, and which gets another name; else of dbfilename, if there
  * is that. False: error says why. */
@@ -205,7 +208,7 @@ bool aof_open(struct aof *a, const struct config *config, char error[AOF_ERROR_S
 /* Nothing was ever written to the manifest's files from this one on. */
 bool aof_is_empty(const struct aof *a, size_t from);
 /* That file ends here: what stands behind is half a command. */
-bool aof_truncate(struct aof *a, const char *name, uint64_t size);
+[[nodiscard]] bool aof_truncate(struct aof *a, const char *name, uint64_t size);
 /* From here on what the log adds is written. In a write barrier. False: no thread, or no file. */
 bool aof_start(struct aof *a, struct node *node);
 

@@ -166,7 +166,7 @@ bool aof_has_data(const struct aof *a, const char *source, char error[AOF_ERROR_
 }
 
 /* Copies by reflink where the file system supports it. */
-static bool bytes_copy(int to, int from)
+[[nodiscard]] static bool bytes_copy(int to, int from)
 {
     struct stat stat;
     ssize_t some = 1;
@@ -213,7 +213,7 @@ static bool base_from(struct aof *a, const char *source)
 }
 
 /* Frees the name for the single-file AOF that is being imported. Sets errno on failure. */
-static bool earlier_import_keep(const char *taken)
+[[nodiscard]] static bool earlier_import_keep(const char *taken)
 {
     char name[AOF_NAME_SIZE + 32];
     unsigned number = 1;
@@ -455,7 +455,7 @@ uint64_t aof_rdb_fingerprint(const struct aof *a)
     return crc > AOF_FINGERPRINT_UNKNOWN ? crc : AOF_FINGERPRINT_UNKNOWN + 1;
 }
 
-static bool link_into(const struct aof *a, const char *label, const char *name)
+[[nodiscard]] static bool link_into(const struct aof *a, const char *label, const char *name)
 {
     char to[2 * MANIFEST_NAME_SIZE];
     snprintf(to, sizeof(to), "%s/%s", label, name);

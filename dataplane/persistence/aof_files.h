@@ -11,7 +11,8 @@ enum aof_purpose {
     AOF_TO_DETACH, /* aof_detached.h, aof_move.h; the manifest stays empty if there is none */
 };
 /* Opens the files by the names in a, as aof_open() does. */
-bool aof_files_open(struct aof *a, enum aof_purpose purpose, char error[AOF_ERROR_SIZE]);
+[[nodiscard]] bool aof_files_open(struct aof *a, enum aof_purpose purpose,
+                                  char error[AOF_ERROR_SIZE]);
 void aof_files_close(struct aof *a);
 /* Reverts the import of a single-file AOF by aof_open(), so that the next start reads the original
  * again. Only for a node that has failed to load it, and exits. */
@@ -25,9 +26,9 @@ bool aof_manifest_read(struct aof *a, char error[AOF_ERROR_SIZE]);
  * source would overwrite. */
 [[nodiscard]] bool aof_base_copy(const struct aof *a, const char *source, const char *name);
 /* Replaces the manifest: temporary file, fsync, rename. False: the old one is there. */
-bool aof_manifest_write(struct aof *a);
+[[nodiscard]] bool aof_manifest_write(struct aof *a);
 /* Then it is sure to be found. */
-bool aof_directory_sync(const struct aof *a);
+[[nodiscard]] bool aof_directory_sync(const struct aof *a);
 /* Closes a file that has no name. Freeing its blocks can take seconds, so a helper thread does that
  * for a large one. Any thread. */
 void aof_close_large(int fd);
@@ -36,18 +37,18 @@ void aof_file_remove(const struct aof *a, const char *name);
 /* A new increment behind the others, empty; it is in a->fd, and not yet in the manifest's file. */
 bool aof_incr_new(struct aof *a);
 /* The same with a given sequence number. */
-bool aof_incr_create(struct aof *a, uint64_t seq);
+[[nodiscard]] bool aof_incr_create(struct aof *a, uint64_t seq);
 /* The last increment, to go on with; a new one if there is none. */
 bool aof_incr_last(struct aof *a);
 /* Links the manifest and its files into a new subdirectory. Returns false, with the reason in
  * error, on failure. */
-bool aof_files_keep(const struct aof *a, char error[AOF_ERROR_SIZE]);
+[[nodiscard]] bool aof_files_keep(const struct aof *a, char error[AOF_ERROR_SIZE]);
 /* Bytes in all files of the manifest, and in the base. */
 void aof_sizes_read(struct aof *a);
 
 /* ---- the lock file ---- */
 /* Gives the lock file its one byte durably, which tells it from one of old_files.h. */
-bool aof_lock_mark(const struct aof *a);
+[[nodiscard]] bool aof_lock_mark(const struct aof *a);
 
 /* ---- for aof_detached.h ---- */
 #define AOF_FINGERPRINT_UNKNOWN 1 /* the file is missing or unreadable; matches no file */
@@ -56,4 +57,4 @@ uint64_t aof_rdb_fingerprint(const struct aof *a);
 /* Makes the new base, aof_base_name(), the only file of the manifest. If the replaced files have
  * recorded writes, they are kept in a subdirectory. Returns false, with the reason in error, if the
  * old manifest may still apply. */
-bool aof_detach(struct aof *a, uint64_t fingerprint, char error[AOF_ERROR_SIZE]);
+[[nodiscard]] bool aof_detach(struct aof *a, uint64_t fingerprint, char error[AOF_ERROR_SIZE]);

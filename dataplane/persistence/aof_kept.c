@@ -35,7 +35,8 @@ static bool name_select(const struct aof *a, const char *kind, char selected[KEP
 }
 
 /* Renames `from` to a name of that kind, durably. Returns false, with errno, on failure. */
-static bool keep(const struct aof *a, const char *from, const char *kind, char to[KEPT_NAME_SIZE])
+[[nodiscard]] static bool keep(const struct aof *a, const char *from, const char *kind,
+                               char to[KEPT_NAME_SIZE])
 {
     bool unused = name_select(a, kind, to);
     if (renameat(a->folder_fd, from, a->folder_fd, to) != 0)
@@ -47,7 +48,7 @@ static bool keep(const struct aof *a, const char *from, const char *kind, char t
     return aof_directory_sync(a);
 }
 
-static bool rest_copy(int to, int from, uint64_t offset)
+[[nodiscard]] static bool rest_copy(int to, int from, uint64_t offset)
 {
     uint8_t chunk[32 << 10];
     ssize_t len;

@@ -13,4 +13,4 @@ void aof_keep_tail(const struct aof *a, const char *name, int fd, uint64_t offse
 /* Frees a name that the manifest does not list, if a file with data has it. The kind is "unlisted".
  * The node may not have written these files, so it overwrites none. Returns false, with errno, on
  * failure. */
-bool aof_keep_unlisted(const struct aof *a, const char *name);
+[[nodiscard]] bool aof_keep_unlisted(const struct aof *a, const char *name);

@@ -61,7 +61,7 @@ static void unlisted_clear(void *arg, const char *name)
             return;
     }
     if (aof_name_parse(a, name, &(struct aof_file){0}))
-        (void)aof_keep_unlisted(a, name);
+        (void)aof_keep_unlisted(a, name); /* it logs a failure, and the file stays */
 }
 
 void aof_unlisted_clear(const struct aof *a)

@@ -78,7 +78,7 @@ void aof_moved_forget(const struct aof *a)
 }
 
 /* Replaces the reference atomically and durably. Returns false, with errno, on failure. */
-static bool reference_write(const struct aof *a, const char *path)
+[[nodiscard]] static bool reference_write(const struct aof *a, const char *path)
 {
     char name[AOF_SUFFIXED_SIZE], temporary[AOF_SUFFIXED_SIZE];
     int fd = openat(a->folder_fd, aof_name_with(a, "moved.tmp", temporary),
@@ -108,7 +108,7 @@ static void origin_retire(const struct aof *a, const char *path)
     /* Also after a failure: a start must not load outdated files. */
     for (size_t i = 0; i < a->manifest.count; i++)
         aof_file_remove(a, a->manifest.files[i].name);
-    (void)aof_directory_sync(a);
+    (void)aof_directory_sync(a); /* the sync above has reported a failing directory */
 }
 
 /* ---- when to move ---- */
@@ -219,7 +219,7 @@ int aof_base_place(struct aof *a, char name[AOF_NAME_SIZE], char error[AOF_ERROR
 }
 
 /* Extends the copy of the last incremental file to that size, durably. */
-static bool incr_copy(const struct aof *a, struct aof *to, uint64_t size)
+[[nodiscard]] static bool incr_copy(const struct aof *a, struct aof *to, uint64_t size)
 {
     uint8_t chunk[32 << 10];
     while (to->fd_size < size) {

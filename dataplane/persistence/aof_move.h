@@ -19,7 +19,7 @@
 const char *aof_name_with(const struct aof *a, const char *suffix, char name[AOF_SUFFIXED_SIZE]);
 /* Before CONFIG REWRITE, on any thread: makes dir refer to the AOF if that is elsewhere, and
  * schedules the move. Returns false, with errno, on failure; EEXIST if dir has another AOF. */
-bool aof_dir_prepare(struct aof *a, const struct config *config);
+[[nodiscard]] bool aof_dir_prepare(struct aof *a, const struct config *config);
 /* After CONFIG SET, on any thread, without blocking: requests aof_dir_follow(). */
 void aof_dir_check(struct aof *a);
 /* The AOF thread: schedules a move if that was requested and dir has a reference. */
@@ -28,10 +28,11 @@ void aof_path_set(struct aof *a, const char *path);
 
 /* Returns the directory for the next base, which stays open, and sets the name of that base. For a
  * move, it also sets aof.destination. Returns -1, with the reason in error, on failure. */
-int aof_base_place(struct aof *a, char name[AOF_NAME_SIZE], char error[AOF_ERROR_SIZE]);
+[[nodiscard]] int aof_base_place(struct aof *a, char name[AOF_NAME_SIZE],
+                                 char error[AOF_ERROR_SIZE]);
 /* The AOF thread: completes the move if has_base, and clears aof.destination. Returns false if the
  * old files still apply. */
-bool aof_move_finish(struct aof *a, bool has_base);
+[[nodiscard]] bool aof_move_finish(struct aof *a, bool has_base);
 
 /* Returns true, and sets path, if the open directory refers to another one. The path is empty if
  * the reference cannot be read, or was copied from another directory. */

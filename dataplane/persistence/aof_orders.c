@@ -15,7 +15,6 @@
 #include "clock.h"
 #include "log.h"
 #include "repl_log.h"
-#include "request.h"
 #include "reserve.h"
 
 struct cut {
@@ -79,13 +78,6 @@ static bool incr_begin_anew(struct aof *a)
     return true;
 }
 
-/* Each file is read by itself, from database 0 on. */
-static void select_write(struct aof *a, uint16_t database)
-{
-    char text[REQUEST_SELECT_SIZE];
-    (void)aof_append_text(a, slice_from(text, request_print_select(text, database)));
-}
-
 bool aof_cut_apply(struct aof *a, struct aof_cut *cut, bool disjoint)
 {
     (void)aof_copy(a, UINT64_MAX);
@@ -100,7 +92,9 @@ bool aof_cut_apply(struct aof *a, struct aof_cut *cut, bool disjoint)
         a->rewrite_seq = aof_manifest_seq(&a->manifest, AOF_INCR);
         a->cut_history = cut->history;
         aof_timestamp_begin(a, cut->restarts);
-        select_write(a, cut->database);
+        a->first_database = cut->database;
+        a->select_due = true;
+        (void)aof_select_write(a); /* aof_copy() tries again */
         aof_sync_now(a);
         atomic_store_explicit(&a->written, a->log.offset, memory_order_relaxed);
         atomic_store_explicit(&a->follows, cut->restarts, memory_order_release);

@@ -36,7 +36,7 @@ void aof_payload_free(struct aof_payload *p)
 /* ---- the AOF thread ---- */
 
 /* Names the file as the next base, durably. Returns false, with errno, on failure. */
-static bool file_link(const struct aof *a, int fd)
+[[nodiscard]] static bool file_link(const struct aof *a, int fd)
 {
     char name[AOF_NAME_SIZE], source[FD_PATH_SIZE];
     struct stat incr;

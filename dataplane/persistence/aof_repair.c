@@ -26,7 +26,7 @@ bool aof_doubt_note(const struct aof *a)
     int fd = openat(a->folder_fd, name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0644);
     if (fd >= 0)
         close(fd);
-    (void)aof_directory_sync(a);
+    (void)aof_directory_sync(a); /* the disk is already failing; the caller reports that */
     return fd >= 0;
 }
 
@@ -65,7 +65,8 @@ static bool tail_differs(const struct aof *a, const char *name, int fd, struct c
 }
 
 /* Syncs a file that a killed node may have left dirty. Returns false if the disk may lack data. */
-static bool file_verify(const struct aof *a, const struct aof_file *file, struct chunks *c)
+[[nodiscard]] static bool file_verify(const struct aof *a, const struct aof_file *file,
+                                      struct chunks *c)
 {
     int fd = openat(a->folder_fd, file->name, O_RDONLY | O_CLOEXEC);
     if (fd < 0)
@@ -77,7 +78,8 @@ static bool file_verify(const struct aof *a, const struct aof_file *file, struct
 }
 
 /* Overwrites a file with its own contents, and syncs it. */
-static bool file_write_again(const struct aof *a, const struct aof_file *file, struct chunks *c)
+[[nodiscard]] static bool file_write_again(const struct aof *a, const struct aof_file *file,
+                                           struct chunks *c)
 {
     int fd = openat(a->folder_fd, file->name, O_RDWR | O_NOFOLLOW | O_CLOEXEC);
     if (fd < 0)
@@ -107,7 +109,7 @@ bool aof_repair(struct aof *a)
         if ((!marked || file->type == AOF_BASE) && file_verify(a, file, c))
             continue;
         doubt = true;
-        (void)aof_doubt_note(a);
+        (void)aof_doubt_note(a); /* it may exist already */
         durable &= file_write_again(a, file, c);
     }
     free(memory);

@@ -7,8 +7,8 @@
 #include "aof.h"
 
 /* Creates the marker of a failed sync. Returns false if it exists or cannot be created. */
-bool aof_doubt_note(const struct aof *a);
+[[nodiscard]] bool aof_doubt_note(const struct aof *a);
 void aof_doubt_end(const struct aof *a);
 /* Makes the files of the manifest durable as a reader sees them. After a failed sync, it also
  * schedules a rewrite. Returns false if only that rewrite can make the data durable. */
-bool aof_repair(struct aof *a);
+[[nodiscard]] bool aof_repair(struct aof *a);

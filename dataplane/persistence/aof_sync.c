@@ -48,7 +48,7 @@ bool aof_append_text(struct aof *a, struct slice text)
     return true;
 }
 
-static bool write_again(struct aof *a)
+[[nodiscard]] static bool write_again(struct aof *a)
 {
     uint8_t chunk[CHUNK_BYTES];
     struct outbuf_cursor cursor;
@@ -101,7 +101,7 @@ static bool wait_for_disk_space(struct aof *a)
 
 /* Returns false if some data may not be on disk. The marker file records that, and the AOF needs a
  * rewrite before it can be used again. error: the errno of a sync that has already failed, or 0. */
-static bool sync_all(struct aof *a, int error)
+[[nodiscard]] static bool sync_all(struct aof *a, int error)
 {
     bool in_doubt = false;
     for (; error != 0 || fdatasync(a->fd) != 0; error = 0) {

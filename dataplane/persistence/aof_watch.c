@@ -125,8 +125,14 @@ static bool lock_restore(struct aof *a, int folder_fd, char error[AOF_ERROR_SIZE
     if (a->lock_fd >= 0)
         close(a->lock_fd);
     a->lock_fd = fd;
-    (void)aof_lock_mark(a);
-    return true;
+    if (aof_lock_mark(a))
+        return true;
+    /* A start would take an empty lock file for that of an old release. */
+    snprintf(error, AOF_ERROR_SIZE, "cannot write %.200s: %s", name, strerror(errno));
+    unlinkat(folder_fd, name, 0);
+    close(fd);
+    a->lock_fd = -1;
+    return false;
 }
 
 /* ---- noticing a loss ---- */

@@ -99,7 +99,7 @@ static const char *refusal(const struct capture_file *file)
 }
 
 /* Returns false if the file did not take the whole block. */
-static bool block_write(struct capture_file *file, struct pcapng_block *block)
+[[nodiscard]] static bool block_write(struct capture_file *file, struct pcapng_block *block)
 {
     pcapng_block_end(block);
     if (write(file->fd, block->start, block->len) != (ssize_t)block->len)

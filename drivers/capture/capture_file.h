@@ -34,7 +34,7 @@ void capture_file_clock(struct capture_file *file);
 /* Copies of a capture_queue, at most CAPTURE_FILE_BATCH; frees them. False: the disk refused some
  * of them, err says why. */
 #define CAPTURE_FILE_BATCH 64
-bool capture_file_write(struct capture_file *file, struct rte_mbuf **copies, unsigned n,
-                        char err[CAPTURE_ERROR_SIZE]);
+[[nodiscard]] bool capture_file_write(struct capture_file *file, struct rte_mbuf **copies,
+                                      unsigned n, char err[CAPTURE_ERROR_SIZE]);
 /* Writes the statistics and closes it. */
 void capture_file_close(struct capture_file *file, uint64_t dropped);

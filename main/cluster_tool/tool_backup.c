@@ -83,7 +83,7 @@ static int file_create(struct backup *b, const char *name)
     return fd;
 }
 
-static bool file_write(struct backup *b, int fd, struct slice bytes)
+[[nodiscard]] static bool file_write(struct backup *b, int fd, struct slice bytes)
 {
     ssize_t done = 0;
     for (size_t at = 0; at < bytes.len && done >= 0; at += (size_t)done)
@@ -91,7 +91,7 @@ static bool file_write(struct backup *b, int fd, struct slice bytes)
     return disk_check(b, done >= 0);
 }
 
-static bool file_close(struct backup *b, int fd, bool ok)
+[[nodiscard]] static bool file_close(struct backup *b, int fd, bool ok)
 {
     ok = ok && disk_check(b, fsync(fd) == 0 && dir_sync_of(b->file->path));
     close(fd);

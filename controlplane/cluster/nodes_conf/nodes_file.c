@@ -288,7 +288,7 @@ static bool foreign_keep(struct nodes_file *f, char *err)
 
 /* ---- replacing ---- */
 
-static bool write_tmp(struct nodes_file *f, struct slice text, char *err)
+[[nodiscard]] static bool write_tmp(struct nodes_file *f, struct slice text, char *err)
 {
     int flags = O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC;
     int fd = openat(f->folder_fd, f->tmp_name, flags, 0644);
@@ -303,7 +303,7 @@ static bool write_tmp(struct nodes_file *f, struct slice text, char *err)
     return done;
 }
 
-static bool rename_tmp(struct nodes_file *f, char *err)
+[[nodiscard]] static bool rename_tmp(struct nodes_file *f, char *err)
 {
     /* Open for reading only: a descriptor for writing would keep the file system from becoming
      * read-only. */
@@ -340,8 +340,13 @@ static bool replace(struct nodes_file *f, struct slice text, char *err)
 /* A start from an outdated copy could vote twice in an epoch, so the copy is deleted. */
 static void copy_delete(const struct nodes_file *copy)
 {
-    if (is_unchanged(copy) && unlinkat(copy->folder_fd, copy->name, 0) == 0)
-        (void)dir_sync(copy->folder_fd);
+    if (!is_unchanged(copy))
+        return;
+    bool deleted = unlinkat(copy->folder_fd, copy->name, 0) == 0 && dir_sync(copy->folder_fd);
+    if (!deleted && errno != ENOENT)
+        log_warning("Cannot delete the outdated copy of %s in another dir: %s. Do not start the "
+                    "node from that copy",
+                    copy->name, strerror(errno));
 }
 
 static void copy_warn(const char *why)

@@ -36,7 +36,8 @@ bool nodes_file_read(struct nodes_file *f, char **text, size_t *len,
                      char err[NODES_FILE_ERROR_SIZE]);
 /* False: the old text is still there, or (when only the folder could not be fsynced) either; err
  * names the step that failed and why. May be tried again. */
-bool nodes_file_replace(struct nodes_file *f, struct slice text, char err[NODES_FILE_ERROR_SIZE]);
+[[nodiscard]] bool nodes_file_replace(struct nodes_file *f, struct slice text,
+                                      char err[NODES_FILE_ERROR_SIZE]);
 /* Returns false if the file, a copy or a lock file was deleted, edited or replaced. */
 bool nodes_file_is_intact(struct nodes_file *f);
 /* Unlocks. */

@@ -24,12 +24,14 @@ uint64_t incarnation_text_parse(struct slice text, const char *subject, uint64_t
 /* The same for a file. Also returns 0 if it is missing, unreadable or a copy. May set *touched. */
 uint64_t incarnation_file_read(const char *path, const char *subject, bool *touched);
 /* These return false and set errno if the change may not be durable. */
-bool incarnation_file_write(const char *path, uint64_t incarnation, const char *subject);
-bool incarnation_file_remove(const char *path);
+[[nodiscard]] bool incarnation_file_write(const char *path, uint64_t incarnation,
+                                          const char *subject);
+[[nodiscard]] bool incarnation_file_remove(const char *path);
 
 /* Returns the position, or 0 if the file has none for this incarnation. May set *touched. */
 uint64_t position_file_read(const char *path, uint64_t incarnation, bool *touched);
 /* Returns the replication offset at this position of the AOF, or 0 if it is unknown. */
 uint64_t position_file_offset(const char *path, uint64_t position);
 /* Opens the file if *fd is -1, and leaves it open. Returns false and sets errno on failure. */
-bool position_file_write(const char *path, int *fd, uint64_t incarnation, uint64_t position);
+[[nodiscard]] bool position_file_write(const char *path, int *fd, uint64_t incarnation,
+                                       uint64_t position);

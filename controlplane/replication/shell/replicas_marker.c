@@ -22,7 +22,7 @@ struct marker_job {
 
 /* ---- the helper ---- */
 
-static int marker_write(const char *path)
+[[nodiscard]] static int marker_write(const char *path)
 {
     static const char text[] =
         "Replicas of this node have data that is in no file here: see empty-primary-restart.\n";

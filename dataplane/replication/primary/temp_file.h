@@ -7,4 +7,4 @@
 /* Returns the descriptor, or -1 with errno. */
 int temp_file_open(void);
 /* Writes all the bytes at the offset. Returns false, with errno, if it has written fewer. */
-bool temp_file_write(int fd, struct slice bytes, uint64_t offset);
+[[nodiscard]] bool temp_file_write(int fd, struct slice bytes, uint64_t offset);

@@ -346,7 +346,7 @@ static bool thread_start(struct follower *f)
 }
 
 /* False: the pipe is full, or its reader has had enough, which it will say itself. */
-static bool bytes_write(struct follower *f)
+[[nodiscard]] static bool bytes_write(struct follower *f)
 {
     struct follower_load *l = f->load;
     l->full_us = 0;

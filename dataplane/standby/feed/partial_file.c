@@ -33,7 +33,7 @@ struct partial_write {
 
 /* ---- the thread; functions that return false set errno ---- */
 
-static bool write_at(int fd, uint64_t offset, const void *bytes, size_t len)
+[[nodiscard]] static bool write_at(int fd, uint64_t offset, const void *bytes, size_t len)
 {
     return lseek(fd, (off_t)offset, SEEK_SET) >= 0 && file_write_all(fd, slice_from(bytes, len));
 }
@@ -45,7 +45,7 @@ static bool append(struct partial_state *s, int fd, const void *bytes, size_t le
     return write_at(fd, s->size - len, bytes, len);
 }
 
-static bool batch_complete(struct partial_state *s, int fd)
+[[nodiscard]] static bool batch_complete(struct partial_state *s, int fd)
 {
     struct batch_end end = {.aux = RDB_OP_AUX,
                             .name_len = sizeof(end.name),
@@ -66,7 +66,7 @@ static bool batch_complete(struct partial_state *s, int fd)
 }
 
 /* The file is opened by its name each time, so a write fails if the operator has removed it. */
-static bool bytes_store(struct partial_write *w, const char *name, int flags)
+[[nodiscard]] static bool bytes_store(struct partial_write *w, const char *name, int flags)
 {
     int fd = open(name, O_WRONLY | O_NOFOLLOW | O_CLOEXEC | flags, 0644);
     if (fd < 0)
@@ -79,7 +79,7 @@ static bool bytes_store(struct partial_write *w, const char *name, int flags)
     return ok;
 }
 
-static bool file_create(struct partial_write *w)
+[[nodiscard]] static bool file_create(struct partial_write *w)
 {
     const char *name = w->state.name;
     char temporary[SITE_FILE_SIZE + sizeof(TEMPORARY_SUFFIX)];
@@ -92,7 +92,7 @@ static bool file_create(struct partial_write *w)
     return false;
 }
 
-static bool rest_discard(const struct partial_state *s)
+[[nodiscard]] static bool rest_discard(const struct partial_state *s)
 {
     if (s->batches == 1)
         return unlink(s->name) == 0;
