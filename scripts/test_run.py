@@ -245,6 +245,8 @@ def dispatch(run: Run, options: set[str], names: Sequence[str], extra_args: Sequ
     elif names or builds.LONG:
         jobs = [replace(job, extra_args=tuple(extra_args)) for name in names or LONG_SUITES
                 for job in (run.named(name) if "/" in name or ":" in name else plan.suite(run.catalog, name))]
+        if rootless.ENABLED and any(job.real_processes for job in jobs) and not rootless.namespaces_work():
+            raise PlanError(f"a test with real processes {rootless.NO_NAMESPACE}; add --root")
         run.test(plan.without(jobs if names else jobs + run.named("programs"), omitted))
     elif options & {"--full", "--after-quick"}:
         run.full(omitted, measure_builds="--record" in options)

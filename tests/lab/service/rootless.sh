@@ -22,6 +22,8 @@ test('lab/tap', sh, args: ['-c', 'ip netns add rootless-$$ && ip -n rootless-$$ 
 test('lab/step', sh, args: ['-c', '[ -z "$SLOTWIRE_ROOTLESS" ] || echo "skipped: a step, which needs BPF"'], suite: 'lab')
 test('lab/tool', sh, args: ['-c', 'echo "needs a tool"; exit 77'], suite: 'lab')
 test('lab/accounts', sh, args: ['-c', 'true'], suite: 'lab')
+test('interop/clients', sh, args: ['-c', 'true'], suite: 'lab')
+test('sim/same', sh, args: ['-c', 'true'], suite: 'sim')
 T
 echo 'unit/user lab/tap lab/step lab/tool lab/accounts' > tests/quick.txt
 echo 'lab/accounts  needs other users' > tests/needs_root.txt
@@ -75,11 +77,24 @@ run as_user scripts/test plain:lab/tap
 ends_with "1 passed, 0 failed"
 [ -f "build-$user/build.ninja" ] && [ -d "build-logs-$user/named" ] || fail "the user has no directories of its own"
 
+echo "that command needs no package that the quick tier does not need"
+stub dpkg-query 'case "$*" in *chromium | *kamailio | *spin | *valgrind) exit 1 ;; esac; echo ii'
+cp tests/quick.txt quick.txt
+echo 'interop/clients sim/same' >> tests/quick.txt
+run as_user scripts/test plain:interop/clients plain:sim/same
+ends_with "2 passed, 0 failed"
+cp quick.txt tests/quick.txt
+
 echo "without user namespaces"
 stub unshare false
 run as_user scripts/test
 ends_with "1 passed, 0 failed"
 shows "plain:lab/tap: needs a user namespace" "with 4 tests skipped"
+run as_user scripts/test plain:unit/user
+ends_with "1 passed, 0 failed"
+run as_user scripts/test plain:lab/tap
+shows "needs a user namespace" "add --root"
+ends_with "0 passed, 1 failed"
 
 echo "with a missing package"
 stub dpkg-query 'case "$*" in *nftables) exit 1 ;; esac; echo ii'
