@@ -12,9 +12,6 @@ lz4 = dependency('liblz4')
 
 # For charconv.h. The versioned name needs no development package.
 stdcxx = declare_dependency(link_args: '-l:libstdc++.so.6')
-if not cc.has_function('_ZSt8to_charsPcS_dSt12chars_format', dependencies: stdcxx)
-  error('libstdc++.so.6 of GCC 11 or later is required')
-endif
 
 common_needs = [urcu, xxhash, threads, jemalloc, lzf, lz4, isal, crypto, ssl, stdcxx]
 common_lib = static_library('common',

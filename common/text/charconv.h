@@ -1,8 +1,10 @@
 /* Conversions of doubles by libstdc++'s <charconv>, which has the results of strtod() and printf()
  * at a fraction of their cost (ADR 23). Pure.
  *
- * The functions neither allocate nor throw. The Itanium C++ ABI fixes their symbols and passes
- * these types as C does, so calling them needs no C++ compiler. */
+ * Debian has such conversions only in C++ libraries. A wrapper in C++ would make every build need
+ * a C++ compiler, and the node the libstdc++ of that compiler instead of Debian's. The functions
+ * are therefore declared by their symbols, which the Itanium C++ ABI fixes. It passes these types
+ * as C does, and the functions neither allocate nor throw. */
 #pragma once
 #include <float.h>
 #include <math.h>

@@ -23,9 +23,10 @@ keyspace_sources = files('key.c',
   'state/claim_queue.c', 'state/hash_slots.c', 'state/ownership.c', 'state/recycle.c', 'state/reservation.c',
   'state/module_keys.c', 'state/retire.c', 'state/slot_due.c', 'state/slot_lock.c', 'state/slot_pick.c',
   'state/totals.c')
+numa = dependency('numa')
 keyspace_lib = static_library('keyspace', keyspace_sources,
   include_directories: inc_keyspace,
-  dependencies: common_dep)
+  dependencies: [common_dep, numa])
 
 keyspace_dep = declare_dependency(
   include_directories: inc_keyspace,

@@ -1,5 +1,6 @@
-/* Builds an eBPF program from instructions and labels, so that building slotwire needs no BPF
- * compiler. The functions are named after the instructions of RFC 9669. Pure. */
+/* Builds an eBPF program from instructions and labels. libbpf loads programs but has no assembler,
+ * and programs in C would make every build need clang in addition to GCC (ADR 56). The functions
+ * are named after the instructions of RFC 9669. Pure. */
 #pragma once
 #include <linux/bpf.h>
 #include <stdint.h>

@@ -9,8 +9,9 @@
 #define XDP_PKT_CONTD (1 << 0)
 #endif
 
-/* Returns true if an AF_XDP socket can receive a packet in several frames. Without CAP_NET_RAW, it
- * can only judge by the kernel's version. */
+/* Returns true if an AF_XDP socket can receive a packet in several frames. It probes, because a
+ * distribution may have backported the feature. The only probe needs CAP_NET_RAW, which a node on
+ * such a port has. For `slotwire doctor` run by an ordinary user, the kernel's version decides. */
 bool xdp_has_multi_buffer(void);
 /* For the facts that no probe can show. A distribution's kernel may have later changes too. */
 bool linux_is_at_least(int wanted_major, int wanted_minor);

@@ -1,10 +1,9 @@
 #include "numa_policy.h"
 #include <errno.h>
-#include <linux/mempolicy.h>
+#include <numaif.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/mman.h>
-#include <sys/syscall.h>
 #include <unistd.h>
 
 #define KERNEL_NODES_MAX 1024UL /* get_mempolicy() rejects a mask that cannot hold all nodes */
@@ -35,9 +34,8 @@ struct numa_facts numa_policy_probe(void)
 {
     uint64_t allowed[KERNEL_NODES_MAX / 64] = {0};
     int mode = MPOL_DEFAULT;
-    if (syscall(SYS_get_mempolicy, &mode, NULL, 0UL, NULL, 0UL) != 0 ||
-        syscall(SYS_get_mempolicy, NULL, allowed, KERNEL_NODES_MAX, NULL,
-                (unsigned long)MPOL_F_MEMS_ALLOWED) != 0)
+    if (get_mempolicy(&mode, nullptr, 0, nullptr, 0) != 0 ||
+        get_mempolicy(nullptr, allowed, KERNEL_NODES_MAX, nullptr, MPOL_F_MEMS_ALLOWED) != 0)
         return (struct numa_facts){.error = errno};
     return (struct numa_facts){.allowed_nodes = allowed[0], .inherited = mode != MPOL_DEFAULT};
 }
@@ -47,9 +45,9 @@ static bool bind_range(void *start, size_t bytes)
 {
     if (current.mode != NUMA_PREFERRED && current.mode != NUMA_INTERLEAVED)
         return true;
-    long mode = current.mode == NUMA_PREFERRED ? MPOL_PREFERRED : MPOL_INTERLEAVE;
+    int mode = current.mode == NUMA_PREFERRED ? MPOL_PREFERRED : MPOL_INTERLEAVE;
     /* The kernel reads one bit less than it is told. */
-    return syscall(SYS_mbind, start, bytes, mode, &current.nodes, 64UL + 1, 0UL) == 0;
+    return mbind(start, bytes, mode, &current.nodes, 64 + 1, 0) == 0;
 }
 
 void numa_policy_set(struct numa_policy policy)

@@ -101,6 +101,12 @@ int os_uname(struct utsname *name)
     return 0;
 }
 
+long os_get_mempolicy(int *mode, unsigned long *nodes, unsigned long count, void *at,
+                      unsigned flags)
+{
+    return refuse(ENOSYS);
+}
+
 int os_mincore(void *pages, size_t bytes, unsigned char *resident)
 {
     return refuse(ENOSYS);
