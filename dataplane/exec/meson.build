@@ -40,7 +40,7 @@ exec_dep = declare_dependency(
 node_tests += {'exec/failed_allocation': files('failed_allocation_test.c')}
 foreach name : ['admit/after_wait', 'admit/maxmemory',
                 'admit/redirect', 'blocking/blocking', 'dispatch/pipeline', 'dispatch/pipeline_random',
-                'dispatch/dispatch', 'effects/expiry_order', 'effects/replay_random',
+                'dispatch/dispatch', 'effects/applied_forms', 'effects/expiry_order', 'effects/replay_random',
                 'effects/notify', 'effects/propagate', 'effects/propagate_order', 'effects/propagate_result', 'gate/gate',
                 'gate/gate_effects', 'gate/gate_limits', 'gate/gate_policy', 'jobs/job', 'statistics/key_sketch',
                 'statistics/monitor', 'statistics/stats', 'values/aggregate', 'work/disconnect', 'work/large',

@@ -61,7 +61,8 @@ static void expire_key(struct call *c, bool seconds, bool absolute)
         reply_i64(c->reply, 1);
         return;
     }
-    if (!ks_set_expiry(c->ks, key, when_ms)) {
+    /* A replica keeps an expired key, and -1 would be EXPIRY_NONE. */
+    if (!ks_set_expiry(c->ks, key, when_ms > 0 ? when_ms : 0)) {
         reply_error(c->reply, REPLY_OOM);
         return;
     }
