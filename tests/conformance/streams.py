@@ -26,6 +26,7 @@ class Generator:
         self.rng = random.Random(seed)
         self.last = dict.fromkeys(KEYS, 0)
         self.approximate = True
+        self.has_acked_bugs = False  # of the oracle: has_acked_bugs()
 
     def pick(self, *choices):
         return self.rng.choice(choices)
@@ -43,7 +44,8 @@ class Generator:
     def trim(self, key):
         references = self.pick([], ["KEEPREF"], ["DELREF"], ["DELREF"], ["ACKED"], ["acked"], ["ACKED"])
         approximate = self.maybe(0.3 if self.approximate else 0, "~")
-        words = self.pick(["MAXLEN", *approximate, self.pick(0, 3, 10, 20, 40)], ["MINID", *approximate, self.id(key)])
+        lengths = (0,) if self.has_acked_bugs and "ACKED" in str(references).upper() else (0, 3, 10, 20, 40)
+        words = self.pick(["MAXLEN", *approximate, self.pick(*lengths)], ["MINID", *approximate, self.id(key)])
         words += self.maybe(0.4 if approximate else 0.02, "LIMIT", self.pick(0, 3, 8, 20)) + self.maybe(0.02, "KEEPREF")
         return self.pick(words + references, references + words)
 
@@ -142,11 +144,26 @@ def idmp_section(client, key):
     return client.call("DUMP", key)[:-10 - counters][-12:] if state_[b"iids-tracked"] else None
 
 
+def has_acked_bugs(redis):
+    """Redis 8.8.0 ends a MAXLEN trim at a node whose entries ACKED keeps, and reports a deleted entry as still needed."""
+    replies = redis.pipeline([("XGROUP", "CREATE", "probe", "g", 0, "MKSTREAM"), ("XDELEX", "probe", "ACKED", "IDS", 1, 1),
+                              ("DEL", "probe")])
+    return replies[1] == [2]
+
+
+def with_deleted_entries(redis, command, reply):
+    """Corrects the reply of XACKDEL for has_acked_bugs()."""
+    ids = command[6:]
+    return [1 if result == 2 and not redis.call("XRANGE", command[1], entry, entry) else result for entry, result in zip(ids, reply)]
+
+
 def run(generator, count, servers):
     """Sends random commands to all servers, and requires equal replies."""
     for _ in range(count):
         command = generator.command()
         replies = [comparable(command, server.call(*command)) for server in servers]
+        if generator.has_acked_bugs and command[0] == "XACKDEL" and isinstance(replies[-1], list) and 2 in replies[-1]:
+            replies[-1] = with_deleted_entries(servers[-1], command, replies[-1])
         expect_equal(" ".join(map(str, command))[:300], replies[0], replies[-1])
         if command[0] == "XADD" and not isinstance(replies[0], Error):
             generator.last[command[1]] = max(generator.last[command[1]], int(replies[0].split(b"-")[1]))
@@ -250,6 +267,7 @@ def main():
     generator, node, replica = Generator(seed), aof_node.connect(), Client("10.77.0.2")
     with Stock(*REDIS) as stock:
         redis = stock.client
+        generator.has_acked_bugs = has_acked_bugs(redis)
         expect("CONFIG SET", replica.call("CONFIG", "SET", "stream-idmp-maxsize", 2), b"OK")
         for server in node, redis:
             server.call("CONFIG", "SET", "stream-node-max-entries", 6, "repl-diskless-sync-delay", 0)
