@@ -69,5 +69,4 @@ struct role_news {
     struct mail mail; /* first; freed by its receiver */
     bool follows;     /* a replica: nothing is written but by its primary */
     bool logged;      /* changes stood in the replication log until then */
-    uint64_t end;     /* of the log at that moment */
 };

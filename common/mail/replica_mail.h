@@ -65,7 +65,10 @@ struct replica_seat {
     /* With complete. */
     uint64_t payload_end;
     struct chain_reader later_log; /* in a resync by slot, log is closed until then */
-    bool was_cut; /* control's */
+    /* The control thread sets it before it lets the first byte of another history enter the log. An
+     * lcore may see those bytes before it runs the mail `cut`, so it loads this after the log's
+     * end, whose acquire orders the two. */
+    _Atomic(bool) was_cut;
     /* Its last acknowledgement had NOBASE. The lcore stores it before that ack_offset, and the
      * control thread loads it afterwards; all seq_cst. */
     _Atomic(bool) lacks_base;

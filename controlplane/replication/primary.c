@@ -38,7 +38,13 @@ static bool waits_for(const struct primary_place *place, bool file)
 
 static bool can_load_snapshot(const struct primary *p, const struct primary_place *place)
 {
-    return waits_for(place, p->snapshot_file) && place->format == p->snapshot_format;
+    return !p->snapshot_is_outdated && waits_for(place, p->snapshot_file) &&
+           place->format == p->snapshot_format;
+}
+
+void primary_history_changed(struct primary *p)
+{
+    p->snapshot_is_outdated = true;
 }
 
 /* Returns the format of the replica that has waited longest, so that no format starves. */
@@ -91,6 +97,7 @@ static void snapshot_want(struct primary *p, const struct primary_event *e,
     if (!e->log.on)
         repl_ids_renew(p->ids, p->rng);
     p->snapshot = PRIMARY_SNAPSHOT_WANTED;
+    p->snapshot_is_outdated = false;
     p->snapshot_file = file;
     p->snapshot_format = oldest_format(p, file);
     struct primary_action *a = act(actions, PRIMARY_SNAPSHOT);

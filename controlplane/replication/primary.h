@@ -115,6 +115,7 @@ struct primary {
     struct primary_place places[REPL_REPLICAS_MAX];
     enum primary_snapshot snapshot;
     bool snapshot_file;
+    bool snapshot_is_outdated; /* it was ordered under an earlier history, so no replica gets it */
     enum primary_format snapshot_format;
     uint64_t snapshot_offset;
     uint64_t alone_since_us; /* no replica; 0: there are some */
@@ -130,5 +131,7 @@ void primary_init(struct primary *p, struct repl_ids *ids, struct rng *rng);
 /* actions is overwritten. */
 void primary_step(struct primary *p, const struct primary_event *event,
                   struct primary_actions *actions);
+/* The node has another history now. The caller disconnects the replicas. */
+void primary_history_changed(struct primary *p);
 /* A place for one more; REPL_PLACE_NONE: there is none. */
 unsigned primary_place_find(const struct primary *p);

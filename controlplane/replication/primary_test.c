@@ -179,6 +179,22 @@ static void test_file(void **state)
     assert_string_equal(step(&t, 3, complete), "complete 0, complete 1, snapshot file");
 }
 
+/* The new log may have the snapshot's offset too. */
+static void test_no_replica_gets_a_snapshot_of_an_earlier_history(void **state)
+{
+    struct trace t;
+    trace_begin(&t);
+    t.log = (struct primary_log){.on = true, .start = 100, .end = 100};
+    assert_string_equal(step(&t, 0, sync_of(0, "", -1, false)), "snapshot file");
+    primary_history_changed(&t.primary);
+    assert_string_equal(step(&t, 0, gone(0)), "");
+    assert_string_equal(step(&t, 1, sync_of(0, "", -1, false)), "");
+    assert_string_equal(step(&t, 1, cut(100)), "");
+    assert_string_equal(step(&t, 2, sync_of(1, "", -1, false)), "");
+    assert_string_equal(step(&t, 3, complete), "snapshot file");
+    assert_string_equal(step(&t, 3, cut(100)), "full file 0@100, full file 1@100");
+}
+
 /* Two that take their time hold up nobody. With a third one too much would be kept. */
 static void test_slow(void **state)
 {
@@ -314,13 +330,20 @@ static void test_dual_channel(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_diskless),     cmocka_unit_test(test_formats),
-        cmocka_unit_test(test_diskless),     cmocka_unit_test(test_by_slot),
-        cmocka_unit_test(test_enough),       cmocka_unit_test(test_file),
-        cmocka_unit_test(test_partial),      cmocka_unit_test(test_slow),
-        cmocka_unit_test(test_promoted),     cmocka_unit_test(test_failure),
-        cmocka_unit_test(test_ttl),          cmocka_unit_test(test_places),
+        cmocka_unit_test(test_diskless),
+        cmocka_unit_test(test_formats),
+        cmocka_unit_test(test_diskless),
+        cmocka_unit_test(test_by_slot),
+        cmocka_unit_test(test_enough),
+        cmocka_unit_test(test_file),
+        cmocka_unit_test(test_partial),
+        cmocka_unit_test(test_slow),
+        cmocka_unit_test(test_promoted),
+        cmocka_unit_test(test_failure),
+        cmocka_unit_test(test_ttl),
+        cmocka_unit_test(test_places),
         cmocka_unit_test(test_dual_channel),
+        cmocka_unit_test(test_no_replica_gets_a_snapshot_of_an_earlier_history),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -488,6 +488,11 @@ static bool is_standalone_replica(const struct server *n)
     return n->upstream != NULL;
 }
 
+static bool may_end_chain(const struct server *n)
+{
+    return is_standalone_replica(n) && plan.replicas >= 2;
+}
+
 static bool may_relax(const struct server *n)
 {
     return has(aof) && !has(sync) && !n->is_arbiter && !identity_lost;
@@ -534,6 +539,7 @@ static const struct fault {
     {deletion, F_deletion, OWNS, 4, has_files},
     {resync, F_replicated, OWNS, 4, is_standalone_replica},
     {leader_replace, F_promotion, OWNS, 12, is_standalone_replica},
+    {failover_undo, F_promotion, OWNS, 8, may_end_chain},
     {pause_node, F_pause, OWNS, 1, NULL},
     {allocations_fail, F_allocations, OWNS, 2, NULL},
     {disk_full, F_disk_full, OWNS, 3, NULL},

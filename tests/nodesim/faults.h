@@ -17,6 +17,14 @@ void kill_node(struct server *n, uint64_t ns);
 /* A primary that returns with old data can make its replicas load that. */
 void rollback_allow(const struct server *n);
 
+/* reconfigure.c: repeats the command until its reply contains the text. reply_await() returns false
+ * at the timeout, or if the node has exited. insist() starts such a node again. */
+bool reply_await(const struct server *n, const char *command, const char *text,
+                 uint64_t timeout_ns);
+void insist(struct server *n, const char *command, const char *text);
+/* Sends REPLICAOF. */
+void follow(struct server *n, const struct server *upstream);
+
 /* reconfigure.c: faults that own their node, and last about that long. */
 void fsync_relax(struct server *n, uint64_t ns);
 void aof_switch(struct server *n, uint64_t ns);
@@ -24,6 +32,9 @@ void directory_change(struct server *n, uint64_t ns);
 void files_lose(struct server *n, uint64_t ns);
 void resync(struct server *replica, uint64_t ns);
 void leader_replace(struct server *replica, uint64_t ns);
+
+/* chain.c */
+void failover_undo(struct server *leaf, uint64_t ns);
 
 /* scenario.c: makes the clients busy for a moment, because the node is changing its state. */
 void clients_rush(const struct server *n);

@@ -22,7 +22,7 @@ simulated_os = static_library('simulated_os',
 scenario_deps = [commands_dep, dependency('hiredis', include_type: 'system')]
 scenario_includes = include_directories('.', 'os', '../../dataplane/testing')
 scenario_parts = static_library('scenario_parts',
-  'churn.c', 'client.c', 'copies.c', 'faults.c', 'history.c', 'lists.c', 'operator.c', 'plan.c', 'traffic.c',
+  'chain.c', 'churn.c', 'client.c', 'copies.c', 'faults.c', 'history.c', 'lists.c', 'operator.c', 'plan.c', 'traffic.c',
   'durable.c', 'hot_clients.c', 'hot_commands.c', 'hot_history.c', 'list_history.c', 'overdue.c', 'reconfigure.c', 'stored.c', 'votes.c',
   'described.c', 'reconcile.c', 'roles.c',
   'audit.c', 'audit_traffic.c', 'invariants.c', 'secrets.c', 'world.c', '../../dataplane/testing/random_command.c',
@@ -43,6 +43,7 @@ lab_library = shared_module('lab', 'lab/library.c', name_prefix: '', c_args: nod
 nodesim_tests = {
   'seeds': ['--seeds', '10', '--episodes', '2'],
   'standalone': ['--seeds', '6', '--episodes', '2', '--with', 'replicated,commands,lcores,stalls,ttls,scripts,aof'],
+  'chains': ['--seeds', '12', '--episodes', '2', '--replicas', '3', '--with', 'replicated,promotion,lcores,stalls', '--without', 'all'],
   'power': ['--seeds', '30', '--episodes', '2', '--with', 'single,aof,always,power', '--without', 'all'],
   'hot_keys': ['--seeds', '3', '--episodes', '1', '--with', 'hot,replicated,aof,always,power,stalls,tiny_sizes', '--without', 'all'],
   'hot_keys_failover': ['--seeds', '2', '--episodes', '1', '--with', 'hot,site,sync,kill,stalls,tiny_slices,tiny_sizes', '--without', 'all'],

@@ -68,7 +68,7 @@ void plan_draw(const struct plan_request *request)
     plan.shards = has(cluster) ? 3 : has(site) ? (unsigned)site_shards : 1;
     plan.replicas = has(single) ? 0 : has(site) ? 1 : (unsigned)replicas;
     if (has(replicated) && plan.replicas == 0)
-        plan.replicas = 2;
+        plan.replicas = 3; /* enough for a failover above a chain */
     if (request->replicas_plus_one > 0)
         plan.replicas = request->replicas_plus_one - 1;
     plan.spare_shards =

@@ -17,10 +17,7 @@ static uint64_t below(uint64_t limit)
     return rng_below(&fault_rng, limit);
 }
 
-/* Repeats the command until its reply contains the text. Returns false at the timeout, or if the
- * node has exited. */
-static bool reply_await(const struct server *n, const char *command, const char *text,
-                        uint64_t timeout_ns)
+bool reply_await(const struct server *n, const char *command, const char *text, uint64_t timeout_ns)
 {
     struct client c = {0};
     bool found = false;
@@ -33,7 +30,7 @@ static bool reply_await(const struct server *n, const char *command, const char 
     return found;
 }
 
-static void insist(struct server *n, const char *command, const char *text)
+void insist(struct server *n, const char *command, const char *text)
 {
     while (!reply_await(n, command, text, 2 * SERVICE_BOUND_NS)) {
         if (node_is_running(n))
@@ -199,7 +196,7 @@ void files_lose(struct server *n, uint64_t ns)
 
 /* ---- roles outside a cluster ---- */
 
-static void follow(struct server *n, const struct server *upstream)
+void follow(struct server *n, const struct server *upstream)
 {
     char command[64];
     snprintf(command, sizeof(command), "REPLICAOF %s 6379", upstream->host->ip);

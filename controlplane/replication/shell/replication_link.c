@@ -19,13 +19,21 @@
 
 /* ---- what others see ---- */
 
+/* A full resync can still replace the data after its link has ended. Snapshots rely on
+ * REPL_LINK_SYNC to know that the view's replication ID may not be that of the data. */
+static enum repl_link_state link_state(const struct repl_shell *s)
+{
+    enum repl_link_state link = replica_link_state(s->following.step);
+    if (s->sync.resyncs)
+        return REPL_LINK_SYNC;
+    return s->view.role == REPL_ROLE_REPLICA && link == REPL_LINK_NONE ? REPL_LINK_CONNECT : link;
+}
+
 static void show(struct repl_shell *s, uint64_t now_us)
 {
     struct repl_following *f = &s->following;
-    enum repl_link_state link = replica_link_state(f->step);
+    enum repl_link_state link = link_state(s);
     bool up = link == REPL_LINK_CONNECTED;
-    if (s->view.role == REPL_ROLE_REPLICA && link == REPL_LINK_NONE)
-        link = REPL_LINK_CONNECT;
     if (s->view.link == link && s->view.synced == f->known && s->view.copied == f->copied)
         return;
     if (up)
@@ -64,7 +72,7 @@ static void on_synced(struct mail *mail, void *control)
     if (s->following.settled) /* else another one is wanted by now */
         s->following.copied = true;
     link->emptied = s->sync.resyncs = false;
-    repl_primary_drop_all(s);
+    repl_history_changed(s);
     if (link->end_asked)
         return;
     log_notice("Full resync complete: applying the replication stream from offset %llu",
@@ -130,6 +138,7 @@ static void on_released(struct mail *mail, void *control)
     if (s->stopped)
         return;
     repl_replica_empty(s);
+    show(s, clock_now_us());
     repl_replica_settle(s);
 }
 
@@ -320,8 +329,7 @@ static void name_follow(struct repl_shell *s, const struct replica_actions *a)
         return;
     log_notice("The primary's replication id has changed to %s", a->replid);
     repl_ids_follow(&s->ids, a->replid, a->offset);
-    repl_primary_drop_all(s);
-    repl_shell_publish(s);
+    repl_history_changed(s);
 }
 
 static void hand_over_fail(struct repl_shell *s, const char *why)
@@ -331,16 +339,14 @@ static void hand_over_fail(struct repl_shell *s, const char *why)
     repl_replica_step(s, &event);
 }
 
-/* Returns false, and changes nothing, if a request has not been sent completely. */
-static bool channels_hand_over(struct repl_shell *s, struct primary_link *link)
+static void channels_hand_over(struct repl_shell *s, struct primary_link *link)
 {
     struct repl_following *f = &s->following;
-    if (!link->dual)
-        return link_hand_over(f->stream, s->host.take, link);
-    if (f->stream->out.len > 0 || !link_hand_over(f->rdb, s->host.take_rdb_channel, link))
-        return false;
-    CHECK(link_hand_over(f->stream, s->host.take_main_channel, link));
-    return true;
+    if (link->dual)
+        CHECK(link_hand_over(f->rdb, s->host.take_rdb_channel, link));
+    CHECK(link_hand_over(f->stream, link->dual ? s->host.take_main_channel : s->host.take, link));
+    f->stream = f->rdb = nullptr;
+    f->link = link;
 }
 
 static void hand_over(struct repl_shell *s, const struct replica_actions *a)
@@ -351,6 +357,10 @@ static void hand_over(struct repl_shell *s, const struct replica_actions *a)
     if (resync == REPL_RESYNC_DENIED) {
         hand_over_fail(s, "the full resync is postponed until the primary confirms that this node "
                           "is not in the in-sync set");
+        return;
+    }
+    if (f->stream->out.len > 0 || (a->dual && f->rdb->out.len > 0)) {
+        hand_over_fail(s, "the primary replied before the handshake was completely sent");
         return;
     }
     struct primary_link *link = must_calloc(1, sizeof(*link));
@@ -371,19 +381,14 @@ static void hand_over(struct repl_shell *s, const struct replica_actions *a)
     link->json_version = a->json_version;
     link->offset = a->offset;
     memcpy(link->replid, a->replid, sizeof(link->replid));
-    if (!channels_hand_over(s, link)) {
-        /* It answers what it was not asked yet. */
-        free(link);
-        hand_over_fail(s, "the primary replied before the handshake was completely sent");
-        return;
-    }
-    f->stream = f->rdb = NULL;
-    f->link = link;
     s->sync.resyncs = link->full;
     if (!link->full) {
         f->copied = true;
         name_follow(s, a);
     }
+    show(s, clock_now_us());
+    /* This comes last, because the lcore may change the data immediately. */
+    channels_hand_over(s, link);
 }
 
 static void act(struct repl_shell *s, const struct replica_event *event,

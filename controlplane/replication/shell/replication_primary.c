@@ -25,10 +25,8 @@ static void answer(struct repl_shell *s, struct replica_seat *seat, enum replica
 
 static void cut(struct replica_seat *seat)
 {
-    if (seat->was_cut)
-        return;
-    seat->was_cut = true;
-    seat_mail_post_lcore(&seat->cut);
+    if (!atomic_exchange_explicit(&seat->was_cut, true, memory_order_relaxed))
+        seat_mail_post_lcore(&seat->cut);
 }
 
 static void act_continue(struct repl_shell *s, struct replica_seat *seat,
@@ -204,8 +202,8 @@ static void places_tell(struct repl_shell *s)
     atomic_store_explicit(&s->host.shared->places, places, memory_order_release);
 }
 
-/* Excludes older links with the new replica's address from WAIT until their next ACK. They are not
- * closed, because NAT can give different replicas the same address. */
+/* Older links with the new replica's address do not count as copies until their next ACK. They are
+ * not closed, because NAT can give different replicas the same address. */
 static void older_links_doubt(struct repl_shell *s, const struct repl_replica_info *info)
 {
     for (uint32_t place = 0; info->port != 0 && place < REPL_REPLICAS_MAX; place++) {
@@ -331,12 +329,14 @@ void repl_shell_seat(struct repl_shell *s, struct replica_seat *seat, struct sea
         on_gone(s, seat);
 }
 
-void repl_primary_drop_all(struct repl_shell *s)
+void repl_history_changed(struct repl_shell *s)
 {
     for (unsigned i = 0; i < REPL_REPLICAS_MAX; i++) {
         if (s->seats[i] != NULL)
             cut(s->seats[i]);
     }
+    primary_history_changed(&s->primary);
+    repl_shell_publish(s);
 }
 
 /* ---- the snapshot ---- */

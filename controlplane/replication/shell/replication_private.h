@@ -113,8 +113,10 @@ void repl_fresh_round(struct repl_shell *s);
 
 /* ---- replication_primary.c ---- */
 void repl_primary_round(struct repl_shell *s, uint64_t now_us);
-/* All our replicas ask again: the history has changed. */
-void repl_primary_drop_all(struct repl_shell *s);
+/* Disconnects all replicas, and publishes s->ids. Call it after a change of the history, and before
+ * a byte of the new one can enter the log: a replica or a snapshot would otherwise get that byte
+ * under the old replication ID. */
+void repl_history_changed(struct repl_shell *s);
 void repl_primary_free(struct repl_shell *s);
 
 /* It has said PSYNC or SYNC. */

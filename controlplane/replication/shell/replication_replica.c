@@ -38,6 +38,8 @@ static void role_show(struct repl_shell *s)
     memcpy(s->view.primary_host, f->host, sizeof(s->view.primary_host));
     s->view.primary_port = f->port;
     s->view.link = replica ? REPL_LINK_CONNECT : REPL_LINK_NONE;
+    if (s->sync.resyncs) /* it may still replace the data */
+        s->view.link = REPL_LINK_SYNC;
     s->view.link_down_since_us = replica ? clock_now_us() : 0;
     s->view.synced = f->known;
     s->view.copied = f->copied;
@@ -55,6 +57,17 @@ void repl_replica_empty(struct repl_shell *s)
     f->former = (struct repl_former){0};
 }
 
+/* The link has been released, so the log's end is final. The lcores log expiries and writes as soon
+ * as the barrier has passed, which can be long before the control thread learns of it. */
+static void own_history_begin(struct repl_shell *s)
+{
+    if (s->following.known)
+        repl_ids_shift(&s->ids, &s->rng, s->host.log(s->host.arg).end);
+    else
+        repl_ids_renew(&s->ids, &s->rng);
+    repl_history_changed(s);
+}
+
 /* One step towards what is wanted; called again when that is done. */
 void repl_replica_settle(struct repl_shell *s)
 {
@@ -66,9 +79,8 @@ void repl_replica_settle(struct repl_shell *s)
         return; /* its last command still runs */
     if (replica != f->follows) {
         f->changes = true;
-        /* They would take what is written behind the barrier for a part of the old history. */
         if (!replica)
-            repl_primary_drop_all(s);
+            own_history_begin(s);
         s->host.follow(s->host.arg, replica, !replica && f->known);
         return;
     }
@@ -96,10 +108,8 @@ void repl_shell_role(struct repl_shell *s, struct role_news *news)
         f->known = news->logged;
         repl_yield_end(s);
     } else {
-        if (f->known)
-            repl_ids_shift(&s->ids, &s->rng, news->end);
-        else
-            repl_ids_renew(&s->ids, &s->rng);
+        if (!f->known) /* the data may have been dropped during the barrier */
+            own_history_begin(s);
         struct replica_event event = {.kind = REPLICA_EVENT_LEAD};
         repl_replica_step(s, &event);
         log_notice("This node is now a primary");
@@ -121,8 +131,7 @@ void repl_shell_anew(struct repl_shell *s)
 {
     s->following.known = false;
     repl_ids_renew(&s->ids, &s->rng);
-    repl_primary_drop_all(s);
-    repl_shell_publish(s);
+    repl_history_changed(s);
 }
 
 void repl_shell_loading(struct repl_shell *s)

@@ -188,9 +188,13 @@ static void test_a_lost_place_is_forgotten_by_a_primary(void **state)
     assert_int_equal(b.primary->offset, 200);
 }
 
+static unsigned closed_at_cut; /* b.closed when the lcore got the seat's cut */
+
 static void seat_mail(struct replica_seat *seat, struct seat_mail *mail, void *worker)
 {
     b.seat_answers += mail == &seat->answer;
+    if (mail == &seat->cut)
+        closed_at_cut = b.closed;
 }
 
 static void seat_begin(void)
@@ -219,8 +223,46 @@ static void test_replicas_are_cut_before_promotion(void **state)
     lcore_sends(&b.primary->released);
     assert_int_equal(b.barriers, 2);
     assert_true(b.was_cut);
+    assert_string_not_equal(view()->replid, ID_A);
+    assert_string_equal(view()->replid2, ID_A);
+    assert_int_equal(view()->second_offset, 101);
     role_changes();
     seat_end();
+}
+
+/* The lcore applies the stream as soon as it has the link. */
+static void test_replicas_are_cut_before_a_new_history_is_applied(void **state)
+{
+    follow();
+    seat_begin();
+    repl_shell_seat(b.shell, b.seat, &b.seat->ask);
+    lcore_sends(&b.primary->gone);
+    lcore_sends(&b.primary->released);
+    reconnect();
+    unsigned closed = b.closed;
+    assert_false(b.seat->was_cut);
+    answers("+CONTINUE " ID_B "\r\n");
+    assert_int_equal(b.closed, closed + 1);
+    assert_int_equal(closed_at_cut, closed);
+    assert_string_equal(view()->replid, ID_B);
+    seat_end();
+}
+
+/* A snapshot takes the view's ID for that of the data, unless the view shows a full resync. */
+static void test_a_resync_is_shown_while_it_can_replace_the_data(void **state)
+{
+    follow();
+    lcore_sends(&b.primary->gone);
+    lcore_sends(&b.primary->released);
+    reconnect();
+    answers("+FULLRESYNC " ID_B " 700\r\n");
+    struct primary_link *link = b.primary;
+    replicaof("10.0.0.2", "6379");
+    assert_int_equal(view()->link, REPL_LINK_SYNC);
+    lcore_sends(&link->synced);
+    assert_string_equal(view()->replid, ID_B);
+    lcore_sends(&link->released);
+    assert_int_equal(view()->link, REPL_LINK_CONNECTING);
 }
 
 /* Our primary hands over, but somebody wants us to follow another one: it is not left waiting, for
@@ -647,6 +689,8 @@ int main(void)
                                        TEST(test_a_failure_during_a_shutdown_is_reported),
                                        TEST(test_is_promoted),
                                        TEST(test_replicas_are_cut_before_promotion),
+                                       TEST(test_replicas_are_cut_before_a_new_history_is_applied),
+                                       TEST(test_a_resync_is_shown_while_it_can_replace_the_data),
                                        TEST(test_takeover_is_given_up),
                                        TEST(test_a_lost_place_is_forgotten_by_a_primary),
                                        TEST(test_lost_data_is_asked_for_anew),

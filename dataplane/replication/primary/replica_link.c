@@ -199,6 +199,9 @@ static bool log_send(struct replica_link *link)
     /* The chain shows a merge's bytes before the log's end does. A replica must not get them yet,
      * because its lag and its acknowledgements are measured against that end. */
     uint64_t end = repl_log_end(node->repl_log);
+    /* After end was read: the log may already continue with another history. */
+    if (atomic_load_explicit(&link->seat->was_cut, memory_order_relaxed))
+        return false;
     if (log->offset < end && cut_without_modules(link)) /* after end was read: module_keys.h */
         return false;
     uint64_t limit = gets_unsynced_log(link) ? end : aof_durable_await(link->session->worker, end);

@@ -1,4 +1,5 @@
 /* The bytes that a replica receives: the payload, then the replication stream. */
+#include "aof_rewrite.h"
 #include "functions.h"
 #include "metrics.h"
 #include "one_replica.h"
@@ -48,6 +49,40 @@ static void test_full_file(void **state)
     assert_string_equal(test_replies(replica, NULL), "");
     payload_complete(payload_new());
     assert_string_equal(test_replies(replica, NULL), "$9\r\nREDIS0010" SELECT SET_A);
+}
+
+/* The lcore has not run the mail `cut` yet. */
+static void test_a_cut_replica_gets_no_later_bytes(void **state)
+{
+    ask("PSYNC " REPLID " 1\r\n");
+    answer(REPLICA_CONTINUE, repl_log_end(log_of()));
+    test_replies(replica, nullptr);
+    atomic_store(&seat->was_cut, true);
+    TEST_SAYS(client, "SET a 1\r\n", OK);
+    run();
+    assert_string_equal(test_replies(replica, nullptr), "");
+}
+
+static enum snapshot_stage first_news;
+static unsigned news_count;
+
+static void on_news(struct mail *mail, void *receiver)
+{
+    struct snapshot_news *news = container_from(mail, struct snapshot_news, mail);
+    if (news_count++ == 0)
+        first_news = news->stage;
+    free(news);
+}
+
+/* A full resync has dropped the data, but the log still has its former end. */
+static void test_no_snapshot_of_data_that_differs_from_its_offset(void **state)
+{
+    aof_spoil(test_node_shared(node));
+    replica_snapshot_order(test_worker(node, 0), REPLID, false, false, on_news);
+    for (unsigned i = 0; i < 100 && news_count == 0; i++)
+        run();
+    assert_int_equal(news_count, 1);
+    assert_int_equal(first_news, SNAPSHOT_FAILED);
 }
 
 static void test_payload_only(void **state)
@@ -264,6 +299,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_full_diskless),
         TEST(test_full_file),
+        TEST(test_a_cut_replica_gets_no_later_bytes),
+        TEST(test_no_snapshot_of_data_that_differs_from_its_offset),
         TEST(test_payload_only),
         TEST(test_payload_without_keys),
         TEST(test_payload_of_functions),

@@ -2,6 +2,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include "aof.h"
+#include "aof_rewrite.h"
 #include "barrier.h"
 #include "check.h"
 #include "persistence_worker.h"
@@ -49,6 +50,11 @@ static void on_cut(void *arg, uint64_t log_end)
 {
     struct snapshot_order *order = arg;
     struct repl_log *log = order->worker->node->repl_log;
+    /* A full resync has dropped this replica's data, or a command has been applied in part. */
+    if (aof_is_spoilt(order->worker->node)) {
+        snapshot_give_up(order->snapshot);
+        return;
+    }
     struct snapshot_news *news = news_new(order, SNAPSHOT_CUT);
     log_begin(order->worker->node);
     news->offset = log_end;

@@ -27,10 +27,8 @@ static void change(void *arg, uint64_t log_end)
     struct role_change *c = arg;
     struct node *node = c->worker->node;
     struct role_news *news = must_calloc(1, sizeof(*news));
-    *news = (struct role_news){.mail.run = c->news_run,
-                               .follows = c->follows,
-                               .logged = repl_log_on(node->repl_log),
-                               .end = repl_log_end(node->repl_log)};
+    *news = (struct role_news){
+        .mail.run = c->news_run, .follows = c->follows, .logged = repl_log_on(node->repl_log)};
     bool promoted = atomic_load_explicit(&node->follows, memory_order_relaxed) && !c->follows;
     role_set(node, c->worker->ks->shared, c->follows);
     bool logs = c->logs || (aof_is_on(node->persistence->aof) && !c->follows);

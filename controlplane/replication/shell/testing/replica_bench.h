@@ -110,7 +110,7 @@ static inline void role_changes(void)
 {
     struct role_news *news = calloc(1, sizeof(*news));
     assert_non_null(news);
-    *news = (struct role_news){.follows = b.follows, .logged = b.log_on, .end = b.log_end};
+    *news = (struct role_news){.follows = b.follows, .logged = b.log_on};
     b.log_on = b.logs;
     repl_shell_role(b.shell, news);
     run();
