@@ -83,7 +83,7 @@ unsigned repl_replicas_good(struct repl_shared *shared, uint64_t now_us, uint64_
     for (unsigned i = 0; i < places(shared); i++) {
         struct repl_replica *r = &shared->replicas[i];
         uint64_t heard_us = atomic_load_explicit(&r->ack_us, memory_order_relaxed);
-        count += repl_replica_has(r, 0) &&
+        count += repl_replica_has(r, 0) && !atomic_load(&r->doubted) &&
                  (now_us <= heard_us || (now_us - heard_us) / 1000000 <= max_lag_s);
     }
     return count;

@@ -31,6 +31,9 @@ static void test_counts(void **state)
     assert_int_equal(repl_replicas_good(shared, 50 * 1000000, 10), 1);
     assert_int_equal(repl_replicas_good(shared, 50 * 1000000, 11), 2);
     assert_int_equal(repl_replicas_good(shared, 10 * 1000000, 0), 2); /* heard a moment from now */
+    atomic_store(&shared->replicas[3].doubted, true);
+    assert_int_equal(repl_replicas_good(shared, 50 * 1000000, 11), 1);
+    assert_int_equal(repl_replicas_acked(shared, 99), 1);
     free(shared);
 }
 

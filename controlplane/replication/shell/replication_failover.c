@@ -91,8 +91,9 @@ static const struct repl_replica_info *replica_complete(struct repl_shell *s)
     uint64_t end = s->host.log(s->host.arg).end;
     for (unsigned i = 0; s->writes_stand && i < REPL_REPLICAS_MAX; i++) {
         struct repl_replica *r = &s->host.shared->replicas[i];
-        if (s->seats[i] != NULL && repl_replica_has(r, end) && has_base(s->seats[i]) &&
-            has_address(&s->seats[i]->card) && failover_may_take(&s->failover, &s->seats[i]->card))
+        if (s->seats[i] != NULL && repl_replica_has(r, end) && !atomic_load(&r->doubted) &&
+            has_base(s->seats[i]) && has_address(&s->seats[i]->card) &&
+            failover_may_take(&s->failover, &s->seats[i]->card))
             return &s->seats[i]->card;
     }
     return NULL;
