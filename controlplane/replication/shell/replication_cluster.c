@@ -1,7 +1,6 @@
 #include "replication_cluster.h"
 #include <stdio.h>
 #include "check.h"
-#include "config.h"
 #include "log.h"
 #include "replication_private.h"
 
@@ -140,35 +139,6 @@ const char *repl_shell_resume_id(const struct repl_shell *s)
     if (s->following.loading || repl_shell_history(s) == NULL)
         return NULL;
     return repl_ids_name(&s->ids, (int64_t)s->host.log(s->host.arg).end + 1);
-}
-
-/* ---- how old our copy is ---- */
-
-/* Without the cluster's bus nobody tells how long the primary's log is: what has come counts. */
-void repl_fresh_round(struct repl_shell *s)
-{
-    struct repl_incoming *in = &s->host.shared->incoming;
-    bool up = s->view.role == REPL_ROLE_REPLICA && s->view.link == REPL_LINK_CONNECTED;
-    if (up && config_get()->cluster_enabled) {
-        if (s->mark.at_us > 0 && s->host.log(s->host.arg).end >= s->mark.offset)
-            atomic_store_explicit(&in->fresh_us, s->mark.at_us, memory_order_relaxed);
-    } else if (up) {
-        uint64_t heard_us = atomic_load_explicit(&in->heard_us, memory_order_relaxed);
-        atomic_store_explicit(&in->fresh_us, heard_us, memory_order_relaxed);
-    }
-}
-
-/* One place after the other: under constant writes the newest one is never reached. A log that is
- * shorter than it was is another one. */
-void repl_shell_primary_at(struct repl_shell *s, uint64_t offset, uint64_t at_us)
-{
-    repl_fresh_round(s);
-    if (s->mark.at_us > 0 && s->host.log(s->host.arg).end < s->mark.offset &&
-        offset >= s->mark.offset)
-        return;
-    s->mark.offset = offset;
-    s->mark.at_us = at_us;
-    repl_fresh_round(s);
 }
 
 /* ---- writes that stand still ---- */

@@ -34,10 +34,12 @@ static void show(struct repl_shell *s, uint64_t now_us)
     struct repl_following *f = &s->following;
     enum repl_link_state link = link_state(s);
     bool up = link == REPL_LINK_CONNECTED;
+    if (!up)
+        lag_probe_close(&s->probe);
     if (s->view.link == link && s->view.synced == f->known && s->view.copied == f->copied)
         return;
-    if (up)
-        s->view.link_down_since_us = 0;
+    if (up) /* the next round runs immediately, and probes the lag */
+        s->view.link_down_since_us = s->round_due_us = 0;
     else if (s->view.link_down_since_us == 0)
         s->view.link_down_since_us = now_us;
     s->view.link = link;

@@ -336,6 +336,7 @@ void repl_history_changed(struct repl_shell *s)
             cut(s->seats[i]);
     }
     primary_history_changed(&s->primary);
+    repl_lag_forget(s);
     repl_shell_publish(s);
 }
 

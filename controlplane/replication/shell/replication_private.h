@@ -2,6 +2,7 @@
 #pragma once
 #include "dual_syncs.h"
 #include "failover.h"
+#include "lag_probe.h"
 #include "links.h"
 #include "replica_step.h"
 #include "replicas_marker.h"
@@ -101,15 +102,19 @@ struct repl_shell {
     struct {
         uint64_t offset, at_us;
     } mark;
+    struct lag_probe probe;        /* open only while the link to our primary is up */
     struct replica_seat *takeover; /* our primary, which wants to follow us; waits for our role */
 };
 
 /* Shows the lcores s->view, and ids. */
 void repl_shell_publish(struct repl_shell *s);
 
-/* ---- replication_cluster.c ---- */
-/* How fresh our copy is. */
-void repl_fresh_round(struct repl_shell *s);
+/* ---- replication_lag.c ---- */
+void repl_lag_init(struct repl_shell *s);
+/* Updates the age of the data, and probes the primary outside a cluster. */
+void repl_lag_round(struct repl_shell *s, uint64_t now_us);
+/* The data has another history now, so its age is unknown. */
+void repl_lag_forget(struct repl_shell *s);
 
 /* ---- replication_primary.c ---- */
 void repl_primary_round(struct repl_shell *s, uint64_t now_us);

@@ -29,6 +29,7 @@ struct repl_shell *repl_shell_new(const struct repl_host *host)
     repl_ids_renew(&s->ids, &s->rng);
     primary_init(&s->primary, &s->ids, &s->rng);
     repl_replica_new(s);
+    repl_lag_init(s);
     repl_shell_publish(s);
     return s;
 }
@@ -39,7 +40,7 @@ void repl_shell_round(struct repl_shell *s, uint64_t now_us)
     repl_replica_round(s, now_us);
     if (now_us < s->round_due_us)
         return;
-    repl_fresh_round(s);
+    repl_lag_round(s, now_us);
     s->round_due_us = now_us + ROUND_US;
     repl_primary_round(s, now_us);
     repl_failover_round(s, now_us);
@@ -65,6 +66,7 @@ void repl_shell_stop(struct repl_shell *s)
 {
     s->stopped = true;
     repl_replica_stop(s);
+    lag_probe_close(&s->probe);
 }
 
 void repl_shell_joined(struct repl_shell *s)

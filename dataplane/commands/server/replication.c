@@ -10,6 +10,7 @@
 #include "metrics.h"
 #include "module_keys.h"
 #include "numbers.h"
+#include "repl_log.h"
 #include "replica_link.h"
 #include "scrub.h"
 #include "session.h"
@@ -194,6 +195,22 @@ static void conf_ticket_keys(struct call *c)
     }
 }
 
+/* POSITION 1, for a replica's lag probe. The reply has fields of INFO, which the replica's user may
+ * not be allowed to run. The lag is read first, because it holds for all later offsets. */
+static void conf_position(struct call *c)
+{
+    struct node *node = c->worker->node;
+    uint64_t lag_ms = repl_lag_ms(&node->repl, c->worker->now_us);
+    const struct repl_view *view = repl_view_get(&node->repl);
+    char text[192];
+    snprintf(text, sizeof(text),
+             "role:%s\r\nreplica_lag_ms:%lld\r\nmaster_replid:%s\r\nmaster_repl_offset:%llu\r\n",
+             view && view->role == REPL_ROLE_REPLICA ? "slave" : "master",
+             lag_ms == REPL_LAG_UNKNOWN ? -1 : (long long)lag_ms,
+             view ? view->replid : node->run_id, (unsigned long long)repl_log_end(node->repl_log));
+    reply_bulk_str(c->reply, text);
+}
+
 /* False: an error was replied. */
 static struct replica_link *link_of(struct call *c)
 {
@@ -222,6 +239,10 @@ void cmd_replconf(struct call *c)
     }
     if (c->argc == 3 && slice_equal_word(c->argv[1], "ticket-keys")) {
         conf_ticket_keys(c);
+        return;
+    }
+    if (c->argc == 3 && slice_equal_word(c->argv[1], "position")) {
+        conf_position(c);
         return;
     }
     struct replica_link *link = link_of(c);
