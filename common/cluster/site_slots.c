@@ -240,18 +240,33 @@ unsigned site_slots_get(struct site_slots *t, unsigned first, struct site_positi
     return last;
 }
 
-bool site_slot_move_get(struct site_slots *t, unsigned slot, struct site_position *move)
+static bool move_get(struct site_slots *t, unsigned slot, enum site_slot_state state,
+                     struct site_position *move)
 {
     const struct site_slot *all = slots_of(t);
     if (!all)
         return false;
     pthread_mutex_lock(&t->lock);
     const struct shared_position *s = all[slot].move;
-    bool is_move = s != NULL;
+    bool is_move = s != NULL && s->position.state == state;
     if (is_move)
         *move = s->position;
     pthread_mutex_unlock(&t->lock);
     return is_move;
+}
+
+bool site_slot_move_get(struct site_slots *t, unsigned slot, struct site_position *move)
+{
+    return move_get(t, slot, SITE_SLOT_NONE, move);
+}
+
+bool site_slot_reconciled_get(struct site_slots *t, unsigned slot, struct site_offset *mark)
+{
+    struct site_position record;
+    if (!move_get(t, slot, SITE_SLOT_FOLLOWS, &record))
+        return false;
+    *mark = record.source;
+    return true;
 }
 
 static void records_print(struct site_slot *all, bool are_moves, struct text *to)

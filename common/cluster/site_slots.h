@@ -50,7 +50,9 @@ struct site_position {
 };
 
 /* The epoch of a *move*, which no standby has. It is a record of the active site, with
- * SITE_SLOT_NONE: keys of these slots have left the shard, at about `time_ms` and `source`. */
+ * SITE_SLOT_NONE: keys of these slots have left the shard, at about `time_ms` and `source`. With
+ * SITE_SLOT_FOLLOWS, it is a standby's record that it had reconciled the slots by the mark
+ * `source`. A slot keeps the later of the two. */
 #define SITE_EPOCH_MOVE ((uint64_t)INT64_MAX)
 
 /* How far a dataset reaches in the history of its own shard. A primary with outgoing feeds logs a
@@ -101,6 +103,8 @@ unsigned site_slots_get(struct site_slots *t, unsigned first, struct site_positi
 
 /* Stores the slot's last move, if it has one. Moves and positions do not replace each other. */
 bool site_slot_move_get(struct site_slots *t, unsigned slot, struct site_position *move);
+/* Stores the mark by which the slot was last reconciled, if it has one. */
+bool site_slot_reconciled_get(struct site_slots *t, unsigned slot, struct site_offset *mark);
 
 /* ---- records ---- */
 

@@ -157,6 +157,23 @@ static bool position_lift(const struct site_evidence *e, struct site_position *a
     return true;
 }
 
+/* As ancestry_judge(), but also tries the position's places in earlier histories. */
+static bool lineage_judge(const struct site_evidence *e, struct site_position at,
+                          enum site_verdict *verdict)
+{
+    bool related = ancestry_judge(e, &at, verdict);
+    for (unsigned steps = 0; !related && steps < e->count && position_lift(e, &at); steps++)
+        related = ancestry_judge(e, &at, verdict);
+    return related;
+}
+
+bool site_proof_forks_before(const struct site_evidence *e, const struct site_offset *mark)
+{
+    const struct site_position undated = {.source = *mark, .seal = FEED_SEAL_UNDATED};
+    enum site_verdict verdict;
+    return lineage_judge(e, undated, &verdict) && verdict != SITE_CONTAINED;
+}
+
 /* ---- proofs by time ---- */
 
 /* Judges a break that follows the position. If the slot has moved, a shard's files or its replica
@@ -196,11 +213,8 @@ static enum site_verdict break_judge(const struct site_evidence *e, const struct
 static enum site_verdict position_judge(const struct site_evidence *e,
                                         const struct site_position *at, unsigned slot)
 {
-    struct site_position lifted = *at;
     enum site_verdict verdict;
-    bool related = ancestry_judge(e, at, &verdict);
-    for (unsigned steps = 0; !related && steps < e->count && position_lift(e, &lifted); steps++)
-        related = ancestry_judge(e, &lifted, &verdict);
+    bool related = lineage_judge(e, *at, &verdict);
     bool moved = has_arrived(e, slot, at->time_ms - (related ? 0 : CLOCK_SKEW_MS));
     if (related && verdict == SITE_CONTAINED && !moved && has_aborted(e, slot, at->time_ms))
         return SITE_MOVED;

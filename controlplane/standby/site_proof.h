@@ -74,6 +74,10 @@ enum site_verdict {
 enum site_verdict site_proof_judge(const struct site_evidence *e, const struct site_position *at,
                                    unsigned slot);
 
+/* Returns true if the owner's history has left that of the mark before its offset, however short
+ * the missing tail is. */
+bool site_proof_forks_before(const struct site_evidence *e, const struct site_offset *mark);
+
 /* Returns true if the slot has an arrival or an abort after that time. */
 bool site_proof_has_moved(const struct site_evidence *e, unsigned slot, int64_t since_ms);
 

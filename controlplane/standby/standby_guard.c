@@ -81,6 +81,17 @@ static enum site_verdict slot_judge(const struct standby *s, const struct site_e
     return migrated ? SITE_UNPROVED : SITE_CONTAINED;
 }
 
+/* A tail of a few seconds holds old keys too, if a migration has brought them. The source may have
+ * lost its record of that arrival with the tail, but the standby has reconciled the slot after it.
+ */
+static bool tail_may_have_arrival(const struct standby *s, const struct site_evidence *e,
+                                  unsigned slot)
+{
+    struct site_offset reconciled;
+    return site_slot_reconciled_get(s->host.positions(s->host.arg), slot, &reconciled) &&
+           site_proof_forks_before(e, &reconciled);
+}
+
 static void finding_add(struct findings *found, enum site_verdict verdict, unsigned slot,
                         uint64_t keys, bool is_complete)
 {
@@ -101,8 +112,9 @@ static void slots_judge(const struct standby *s, const struct site_evidence *e,
     standby_history_arrivals(&s->history, (int64_t)s->record.epoch, migrated); /* it is a time */
     for (unsigned first = 0, last; first < SLOTS; first = last + 1) {
         struct site_position at;
-        enum site_verdict verdict = SITE_CONTAINED;
+        enum site_verdict judged = SITE_CONTAINED;
         last = site_slots_get(s->host.positions(s->host.arg), first, &at);
+        bool lacks_tail = at.epoch == s->record.epoch && site_proof_forks_before(e, &at.source);
         for (unsigned slot = first; slot <= last; slot++) {
             if (!slots_have(slots, slot))
                 continue;
@@ -110,7 +122,10 @@ static void slots_judge(const struct standby *s, const struct site_evidence *e,
                            !slots_have(borders, slot) &&
                            slots_have(migrated, slot) == slots_have(migrated, slot - 1);
             if (!repeats)
-                verdict = slot_judge(s, e, &at, slot, slots_have(migrated, slot));
+                judged = slot_judge(s, e, &at, slot, slots_have(migrated, slot));
+            enum site_verdict verdict = judged;
+            if (verdict == SITE_CONTAINED && lacks_tail && tail_may_have_arrival(s, e, slot))
+                verdict = SITE_UNPROVED;
             if (verdict != SITE_CONTAINED)
                 finding_add(found, verdict, slot, s->host.slot_key_count(s->host.arg, slot),
                             at.state != SITE_SLOT_NONE);

@@ -120,6 +120,28 @@ static void an_incomplete_slot_cannot_be_lost(void **state)
     assert_int_equal(check(0), GUARD_PASSES);
 }
 
+/* The owner's AOF ends at offset 400, within the tolerated tail. It knows of no migration. */
+static void a_tail_excuses_no_slot_that_was_reconciled_in_it(void **state)
+{
+    const struct site_remote owner = {
+        .breaks = slice_str("aof/60000/0/51000/400/0-2/" OWNER_ID "/" OLD_ID ";"),
+        .breaks_replid = OWNER_ID,
+        .keys = KEYS_PER_SLOT};
+    struct site_position record = {
+        .state = SITE_SLOT_FOLLOWS, .epoch = SITE_EPOCH_MOVE, .source.id = OLD_ID};
+    struct standby_guard guard = {};
+    for (unsigned slot = 1; slot <= 2; slot++) {
+        const uint64_t only[SLOTS / 64] = {UINT64_C(1) << slot};
+        slot_add(slot, SITE_SLOT_FOLLOWS);
+        record.source.offset = 399 + slot;
+        site_slots_put(&positions, &record, only);
+    }
+    assert_int_equal(standby_guard_check(&standby, &guard, &owner, slots, true), GUARD_PASSES);
+    assert_int_equal(guard.unproved[0], 1 << 2);
+    assert_false(site_slot_move_get(&positions, 2, &record));
+    standby_guard_forget(&guard);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -129,6 +151,7 @@ int main(void)
         TEST(an_incomplete_slot_that_has_moved_hides_no_loss),
         TEST(an_unproved_slot_is_no_loss_while_the_source_has_keys),
         TEST(an_incomplete_slot_cannot_be_lost),
+        TEST(a_tail_excuses_no_slot_that_was_reconciled_in_it),
     };
     config_publish(config_new());
     return cmocka_run_group_tests(tests, NULL, NULL);

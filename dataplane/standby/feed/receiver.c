@@ -160,6 +160,7 @@ static bool mark_take(struct receiver *r, const struct slice *words)
     if (r->changed || (!r->written.id[0] && flags & FEED_UNSAVED))
         r->written = p.source;
     p.local = r->written;
+    receiver_reconciled_log(r, &p);
     receiver_functions_merge(r);
     bool becomes_final =
         generation != 0 &&
@@ -207,12 +208,15 @@ static void live_take(struct receiver *r, const struct hash_slot_set *slots)
             r->written = resumed.local;
     }
     SLOTS_EACH (slot, slots) {
-        if (hash_slot_set_has(&r->hidden, slot))
+        if (hash_slot_set_has(&r->hidden, slot)) {
+            hash_slot_set_add(&r->reconciled, slot, slot);
             count++;
-        else if (!hash_slot_set_has(&r->live, slot) &&
-                 site_slot_time_ms(feed_table(r->link.export.worker), slot) == 0)
+        } else if (!hash_slot_set_has(&r->live, slot) &&
+                   site_slot_time_ms(feed_table(r->link.export.worker), slot) == 0) {
             export_fail(&r->link.export, "The source resumes slot %u, which has no position", slot);
+        }
     }
+    r->has_reconciled |= count > 0;
     atomic_fetch_add_explicit(&r->job->reconciled_slots, count, memory_order_relaxed);
     slots_add(&r->live, slots);
     slots_remove(&r->hidden, slots);

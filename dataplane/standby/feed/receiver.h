@@ -41,6 +41,8 @@ struct receiver {
     struct hash_slot_set live, hidden;
     struct hash_slot_set requested, needed; /* NEED since the last mark, and before it */
     struct hash_slot_set stale;             /* STALE since the last mark */
+    struct hash_slot_set reconciled;        /* by this feed */
+    bool has_reconciled;                    /* a group, since the last mark */
     unsigned next_slot; /* where the next group starts, so that no slot starves */
     uint64_t view_version;
     unsigned groups_ahead; /* of digests, which the source has not started */
@@ -87,6 +89,9 @@ void receiver_commit(struct receiver *r, const struct site_position *position);
 /* [fiber] Records that those of the slots that are readable are stale or unreadable. */
 void receiver_invalidate(struct receiver *r, const struct hash_slot_set *slots,
                          enum site_slot_state state);
+/* [fiber] Before the commit of a mark: records it for the slots that the feed has reconciled, if
+ * the unit has completed a group. */
+void receiver_reconciled_log(struct receiver *r, const struct site_position *mark);
 /* Returns the time of the oldest readable one of the slots, or 0 if there is none. */
 int64_t receiver_oldest_ms(const struct receiver *r, const struct hash_slot_set *slots);
 /* Ends the feed if the keyspace exceeds maxmemory by more than so many percent. A standby must not

@@ -131,6 +131,21 @@ static void record_log(struct receiver *r, const struct site_position *position,
         export_yield(x, false);
 }
 
+/* All groups of a feed share the latest record, so that their number does not grow with the data.
+ */
+void receiver_reconciled_log(struct receiver *r, const struct site_position *mark)
+{
+    if (!r->has_reconciled)
+        return;
+    const struct site_position record = {.state = SITE_SLOT_FOLLOWS,
+                                         .epoch = SITE_EPOCH_MOVE,
+                                         .time_ms = mark->time_ms,
+                                         .source = mark->source};
+    r->has_reconciled = false;
+    slots_keep(&r->reconciled, &r->live);
+    record_log(r, &record, &r->reconciled);
+}
+
 static bool any_is_undated(const struct receiver *r, const struct hash_slot_set *slots)
 {
     struct site_position at;

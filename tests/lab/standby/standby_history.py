@@ -323,6 +323,30 @@ def failover_after_migration():
     expect_saved(active, standby)
 
 
+def migration_in_lost_tail():
+    """The target returns to files from just before an import, with or without its nodes.conf. A tail of that length is
+    tolerated, but the slot's keys are much older."""
+    for names in ["appendonlydir"], ["appendonlydir", "nodes.conf"]:
+        active, standby = pair((3, 0, AOF), (1, 0, "rdbcompression no"))
+        target = active.nodes[1]
+        ok(active, "SET", "{b}precious", "only in the copy")  # in slot 3300
+        time.sleep(10)
+        files = {path: path.read_bytes() for name in names
+                 for path in [target.file(name), *target.file(name).glob("*")] if path.is_file()}
+        move(active, 3300, 3300, 0, 1)
+        ok(active, "SET", "{b}later", "the standby follows the target")
+        within(10, "the slot is reconciled", lambda: standby.nodes[0].call("EXISTS", "{b}later") == 1)
+        target.kill()
+        for path, content in files.items():
+            path.write_bytes(content)
+        with link_down(active, standby):
+            target.start()
+            all_ok(active.nodes)
+            if active.owner(3300) is None:
+                ok(target, "CLUSTER", "ADDSLOTS", 3300)
+        expect_saved(active, standby)
+
+
 def change_slowly_copied(active, tag, value):
     active.load(("SET", "{%s}%d" % (tag, n), value * 1000) for n in range(300))
 
@@ -529,6 +553,6 @@ def snapshot_before_heartbeats():
 
 
 run_cases(replica_with_old_snapshot, aof_tails, failover_tails, replica_without_data, replaced_machines, saved_copies,
-          unproved_wipe, migrations, restart_after_migration, silent_relay, failover_after_migration, interrupted_reconciliation,
-          restart_during_resynchronisation, idle_restarts, idle_restart_with_replica, gaps_between_stamps,
+          unproved_wipe, migrations, restart_after_migration, silent_relay, failover_after_migration, migration_in_lost_tail,
+          interrupted_reconciliation, restart_during_resynchronisation, idle_restarts, idle_restart_with_replica, gaps_between_stamps,
           loss_while_catching_up, stale_while_catching_up, snapshot_before_migration, snapshot_before_heartbeats)
