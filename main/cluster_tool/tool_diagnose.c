@@ -2,6 +2,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include "check.h"
 #include "link_survey.h"
 #include "recovery_advice.h"
 #include "slot_advice.h"
@@ -284,6 +285,45 @@ static bool serves(const struct member *m)
            !member_number(m, "sync_replication_rejects_writes") && !lacks_good_replicas(m);
 }
 
+/* Returns why the node holds writes back, as in INFO's paused_reason, or "". Version 0.6.0 shows
+ * only the pause of a manual failover, in another field. */
+static const char *pause_of(const struct member *m)
+{
+    if (member_has(m, "paused_reason"))
+        return member_shows(m, "paused_reason", "none") ? "" : member_field(m, "paused_reason");
+    return member_shows(m, "master_failover_state", "waiting-for-sync") ? "failover_in_progress"
+                                                                        : "";
+}
+
+/* Returns true if the shard's primary has paused writes. */
+static bool pause_report(const struct shard *shard, const char *name)
+{
+    static const struct {
+        const char *reason, *cause, *next;
+    } pauses[] = {
+        {"failover_in_progress", "its primary is handing over to a replica",
+         "wait. Writes resume when the handover has succeeded or timed out"},
+        {"slot_migration_in_progress", "its primary is handing some slots over to another shard",
+         "wait. CLUSTER GETSLOTMIGRATIONS shows the migration"},
+        {"shutdown_in_progress", "its primary is shutting down",
+         "wait for it to exit, or run SHUTDOWN ABORT there"},
+        {"reload_in_progress", "its primary is running DEBUG RELOAD", "wait"},
+        {"client_pause", "a client has sent CLIENT PAUSE to its primary",
+         "wait for the time in INFO's paused_timeout_milliseconds, or run CLIENT UNPAUSE there"},
+    };
+    const char *reason = pause_of(shard->primary), *cause = reason, *next = "wait";
+    if (!reason[0])
+        return false;
+    for (size_t i = 0; i < count_of(pauses); i++) {
+        if (strcmp(reason, pauses[i].reason) == 0) {
+            cause = pauses[i].cause;
+            next = pauses[i].next;
+        }
+    }
+    tool_print("The shard of %s has paused writes.\n  Cause: %s.\n  Next:  %s.", name, cause, next);
+    return true;
+}
+
 /* Returns true if the shard does not serve all its slots. */
 static bool shard_report(const struct shard *shard, const struct link_survey *links)
 {
@@ -303,7 +343,7 @@ static bool shard_report(const struct shard *shard, const struct link_survey *li
         tool_print("The shard of %s has %" PRIu64 " slots whose migration is in doubt. Recover the "
                    "target's shard, which CLUSTER GETSLOTMIGRATIONS names.",
                    name, in_doubt);
-    return reason[0] || in_doubt > 0;
+    return in_doubt > 0 || pause_report(shard, name) || reason[0];
 }
 
 /* Returns the number of primaries that serve the same slot as another one. */

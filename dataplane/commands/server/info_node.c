@@ -150,6 +150,33 @@ static unsigned cluster_connections(const struct node *node)
     return view ? 2 * (view->node_count - 1 - CLUSTER_VIEW_SELF) : 0;
 }
 
+/* Returns why writes wait, by Valkey's names where it has one, or nullptr if they do not. */
+static const char *pause_reason(const struct worker *w, uint64_t client_pause_us)
+{
+    uint8_t holds = atomic_load_explicit(&w->node->holds, memory_order_relaxed);
+    if (rdb_last_save_runs(w->node))
+        return "shutdown_in_progress";
+    if (holds & HOLD_WRITES)
+        return "failover_in_progress";
+    if (holds & HOLD_RELOAD)
+        return "reload_in_progress";
+    if (client_pause_us > 0)
+        return "client_pause";
+    return w->write_limits & WRITES_SLOTS_PAUSED ? "slot_migration_in_progress" : nullptr;
+}
+
+static void info_pause(const struct worker *w, struct text *t)
+{
+    uint64_t until_us = atomic_load_explicit(&w->node->pause_until_us, memory_order_acquire);
+    uint64_t left_us = until_us > w->now_us ? until_us - w->now_us : 0;
+    bool all = left_us > 0 && atomic_load_explicit(&w->node->pause_all, memory_order_relaxed);
+    const char *reason = pause_reason(w, left_us);
+    const char *actions = all ? "all" : "write";
+    text_printf(t, "paused_reason:%s\r\npaused_actions:%s\r\npaused_timeout_milliseconds:%llu\r\n",
+                reason ? reason : "none", reason ? actions : "none",
+                (unsigned long long)(left_us / 1000));
+}
+
 void info_clients(const struct worker *w, struct text *t)
 {
     const struct node *node = w->node;
@@ -182,6 +209,7 @@ void info_clients(const struct worker *w, struct text *t)
                 sessions.watchers, keys.watched, keys.waited, keys.waited_also_gone);
     text_printf(t, "connected_priority_clients:%u\r\n",
                 atomic_load_explicit(&node->priority_count, memory_order_relaxed));
+    info_pause(w, t);
 }
 
 static unsigned long long links_bytes(const struct worker *w)
