@@ -246,10 +246,12 @@ def exchange(sides, values, key):
     sides.both("DEL", key)
     sides.same("made", *command)
     mine, yours = sides.both("DUMP", key)
-    encoding = sides.same("encoding", "OBJECT", "ENCODING", key)
+    sides.same("encoding", "OBJECT", "ENCODING", key)
+    encodings = set(sides.both("OBJECT", "ENCODING", key))
+    same_layout = b"hashtable" not in encodings and (len(encodings) == 1 or b"quicklist" in encodings)
     # The order of a table's elements is each side's own; longer strings are compressed in pieces here.
     limit = 8000 if command[0] == b"RPUSH" and oracle.differs("plain list nodes") else 16000
-    if encoding != b"hashtable" and max(map(len, command)) < limit and payloads_differ(command[0].decode(), mine, yours):
+    if same_layout and max(map(len, command)) < limit and payloads_differ(command[0].decode(), mine, yours):
         raise Difference("payloads of %r\n  ours   %s\n  theirs %s" % (command, mine.hex(), yours.hex()))
     for reply in (sides.theirs.call("RESTORE", b"copy", "1000000", mine, "REPLACE"),
                   sides.ours.call("RESTORE", b"copy", "1000000", yours, "REPLACE")):

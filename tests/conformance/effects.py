@@ -292,7 +292,8 @@ def steps(rng, count):
             continue
         count -= len(batch)
         batch = oracle.prepared(batch)
-        if rng.random() < 0.2:
+        is_refused_in_script = oracle.differs("scripts:blocking") and any(c[0].upper().startswith(b"BZ") for c in batch)
+        if rng.random() < 0.2 and not is_refused_in_script:
             # Twice: a script that is known runs in another way than a new one.
             batch = [timeless(with_sound_range(c)) for c in batch]
             yield from [[script_of(rng, generate_sort.with_clear_errno(batch)).words()]] * 2

@@ -137,7 +137,7 @@ DIFFERENCES = [
                stays="a bug of Redis 7.4.7, which corrupts the protocol"),
     Difference(V7_2, "redis.set_repl's error text",
                wording=(rb"set_repl\(\) requires one argument", b"set_repl() requires two arguments")),
-    Difference(V7_2, "the version itself", script=r"REDIS_VERSION"),
+    *(Difference(since, "the version itself", script=r"REDIS_VERSION") for since in (V7_4, V8_0)),
     Difference(V7_2, "DUMP and FUNCTION DUMP end with a later RDB version", items={"rdb_version"},
                stays=STORED),
     Difference(V7_2, "DUMP has new types for small sets and streams, and scores in their shortest form",
