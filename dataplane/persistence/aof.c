@@ -341,7 +341,7 @@ static void begin_anew(struct aof *a, const struct config *config)
     if (a->started)
         pthread_join(a->thread, NULL);
     a->started = false;
-    a->disjoint = false;
+    a->disjoint = a->select_due = false;
     aof_watch_reset(a);
     atomic_store_explicit(&a->stop, false, memory_order_relaxed);
     atomic_store_explicit(&a->opened, false, memory_order_relaxed);

@@ -581,6 +581,31 @@ static void test_a_brief_switch_off_hides_the_dataset_until_a_sync(void **state)
     assert_true(info_has("aof_rewrites:1\r\n"));
 }
 
+/* The thread stops retrying when the AOF is being turned off, but still appends what it can. */
+static void test_no_command_precedes_a_failed_select(void **state)
+{
+    struct node *shared = test_node_shared(node);
+    struct aof *a = shared->persistence->aof;
+    SAYS("SELECT 3", OK);
+    turn_on();
+    SAYS("SET a 1", OK);
+    while (atomic_load(&a->written) < repl_log_end(shared->repl_log))
+        some_time();
+    space = 0;
+    SAYS("BGREWRITEAOF", "+Background append only file rewriting started\r\n");
+    wait_info("aof_last_write_status:err\r\n");
+    atomic_store(&a->unwanted, true);
+    while (atomic_load(&a->cut_at) != UINT64_MAX)
+        usleep(100);
+    space = SIZE_MAX;
+    wait_info("aof_rewrite_in_progress:0\r\n");
+    wait_info("aof_last_write_status:ok\r\n");
+    repl_log_append(shared->repl_log, slice_str(SET_B), REPL_SAME_DATABASE);
+    test_node_config(node, "appendonly", "no");
+    wait_ended();
+    assert_string_equal(content(DIR "appendonly.aof.3.incr.aof"), SELECT("3") SET_B);
+}
+
 static uint8_t backlog[20 * BLOCK_BYTES];
 enum { NOTE_AT = 2 * BLOCK_BYTES + 7, NOTE_BYTES = 9 };
 
@@ -864,6 +889,7 @@ int main(void)
         TEST(test_turning_off_clears_a_failure),
         TEST(test_a_write_that_fails),
         TEST(test_a_brief_switch_off_hides_the_dataset_until_a_sync),
+        TEST(test_no_command_precedes_a_failed_select),
         TEST(test_a_backlog_needs_few_writes),
         TEST(test_turning_off_keeps_the_notes_of_a_backlog),
         TEST(test_short_writes_continue_after_a_full_disk),
