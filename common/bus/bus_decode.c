@@ -1,5 +1,6 @@
 #include <arpa/inet.h>
 #include "bus_codec.h"
+#include "bus_reserved.h"
 #include "check.h"
 
 #define EPOCH_LIMIT (UINT64_C(1) << 63)
@@ -313,7 +314,7 @@ static void read_header(const uint8_t *at, struct bus_header *h)
     h->cport = bus_load16(at + BUS_AT_CPORT);
     h->flags = bus_load16(at + BUS_AT_FLAGS);
     h->state = at[BUS_AT_STATE];
-    h->mflags = at[BUS_AT_MFLAGS];
+    h->mflags = bus_header_is_ours(at) ? at[BUS_AT_MFLAGS] : at[BUS_AT_MFLAGS] & BUS_MFLAGS_COMMON;
     h->voters_stamp = h->mflags & BUS_MFLAG_VOTERS ? bus_load64(at + BUS_AT_VOTERS_STAMP) : 0;
     h->arbiter = h->mflags & BUS_MFLAG_VOTERS && at[BUS_AT_ARBITER] == 1;
     h->succeeds = h->mflags & BUS_MFLAG_VOTERS && at[BUS_AT_SUCCEEDS] == 1;

@@ -34,7 +34,7 @@ static struct slice frame_of(uint16_t type, size_t len)
     struct bus_header h = {.type = type,
                            .sender = (const uint8_t *)ME,
                            .slots = slots,
-                           .mflags = BUS_MFLAG_VOTERS,
+                           .mflags = BUS_MFLAG_HANDOVER | BUS_MFLAG_VOTERS,
                            .record_version = 7};
     struct bus_writer w;
     bus_write_begin(&w, frame, sizeof(frame), &h);

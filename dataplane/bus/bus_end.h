@@ -20,6 +20,7 @@ struct bus_end {
     bool stranger;
     uint64_t silent_until_us; /* a stranger */
     bool undecided; /* its next message is too large for one: control is to say who it is */
+    bool peer_is_foreign; /* its last header was not that of a slotwire node (bus_reserved.h) */
     struct bus_packer packer;
     /* In. */
     struct bus_framer framer;

@@ -1,5 +1,6 @@
 #include <stdlib.h>
 #include "bus_end.h"
+#include "bus_reserved.h"
 #include "check.h"
 #include "log.h"
 #include "metrics.h"
@@ -188,6 +189,7 @@ static void frame_accept(struct bus_end *e, struct bus_frame *frame, bool was_sh
     metric_inc(bus_frames_received);
     bus_end_heard(e);
     bus_packer_note(&e->packer, m);
+    e->peer_is_foreign = !bus_header_is_ours(frame->bytes);
     if (m->header.type == BUS_PING || m->header.type == BUS_MEET)
         frame->answered = bus_end_answer(e, m);
     if (m->header.type == BUS_PING)

@@ -1,4 +1,5 @@
 #include "bus_end.h"
+#include "bus_reserved.h"
 #include "check.h"
 #include "metrics.h"
 
@@ -8,12 +9,21 @@ static void append(struct bus_end *e, const uint8_t *data, size_t len)
     metric_add(bus_bytes_sent, len);
 }
 
-/* Appends the frame's header, packed if the link allows it. The caller appends the rest of the
- * frame, whose length is returned. header is the frame's own, or an updated copy. */
-static size_t append_header(struct bus_end *e, struct slice frame, const uint8_t *header)
+/* Returns true if the frame's header does not go on this link as it is. */
+static bool header_changes(const struct bus_end *e, struct slice frame)
+{
+    bool has_reserved = frame.len >= BUS_HEADER_SIZE && bus_header_is_ours(frame.data);
+    return bus_packs(&e->packer, frame) || (e->peer_is_foreign && has_reserved);
+}
+
+/* Appends the frame's header in the form that the peer takes. The caller appends the rest of the
+ * frame, whose length is returned. header is a copy of the frame's, which may be changed. */
+static size_t append_header(struct bus_end *e, struct slice frame, uint8_t *header)
 {
     uint8_t head[BUS_PACKED_HEAD_MAX];
     struct slice body = slice_from(frame.data + BUS_HEADER_SIZE, frame.len - BUS_HEADER_SIZE);
+    if (e->peer_is_foreign)
+        bus_reserved_clear(header);
     if (bus_packs(&e->packer, frame))
         append(e, head, bus_pack(&e->packer, header, &body, head));
     else
@@ -110,6 +120,19 @@ static void send_finish(struct bus_end *e, bool dropped)
         bus_send_give_back(send);
 }
 
+/* Appends the header of the frame that is being sent, if it must be changed for this link. */
+static void send_begin(struct bus_end *e, const struct bus_send *send)
+{
+    uint8_t header[BUS_HEADER_SIZE];
+    struct slice frame = slice_from(send->data, send->len);
+    if (!header_changes(e, frame))
+        return;
+    memcpy(header, frame.data, sizeof(header));
+    e->send_pos = (uint32_t)(frame.len - append_header(e, frame, header));
+    if (send->from_client)
+        metric_add(bus_pubsub_bytes_sent, e->send_pos);
+}
+
 void bus_end_flush(struct bus_end *e)
 {
     struct outbuf *out = &e->stream->out;
@@ -117,9 +140,8 @@ void bus_end_flush(struct bus_end *e)
     if (!bus_end_sends(e))
         return;
     while (out->len < BUS_LINK_OUT_MAX && (send = send_next(e)) != NULL) {
-        struct slice frame = slice_from(send->data, send->len);
-        if (e->send_pos == 0 && bus_packs(&e->packer, frame))
-            e->send_pos = (uint32_t)(frame.len - append_header(e, frame, frame.data));
+        if (e->send_pos == 0)
+            send_begin(e, send);
         size_t room = out->len < BUS_LINK_OUT_MAX ? BUS_LINK_OUT_MAX - out->len : 0;
         size_t left = send->len - e->send_pos;
         size_t take = left < room ? left : room;

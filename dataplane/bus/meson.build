@@ -17,7 +17,7 @@ bus_peers_dep = declare_dependency(link_with: [bus_peers_lib, test_stream_lib],
   dependencies: bus_dep)
 
 if cmocka.found()
-  foreach name : ['bus_life', 'bus_link', 'bus_packed', 'bus_publish']
+  foreach name : ['bus_life', 'bus_link', 'bus_packed', 'bus_publish', 'bus_reserved']
     test('bus/' + name,
       executable(name + '_test', name + '_test.c', 'testing/bus_bench.c',
                  link_with: test_stream_lib,

@@ -594,6 +594,34 @@ static void reset_of_a_former_voter_changes_its_id(void **state)
 }
 
 /* Earlier versions skip unknown variables, but refuse an unknown line. */
+static struct {
+    unsigned count;
+    uint64_t first, last;
+} stamps;
+
+static bool stamp_note(void *ctx, unsigned from, unsigned to, const struct bus_message *m)
+{
+    if (from != PRIMARY || to != SPARE)
+        return true;
+    stamps.last = m->header.voters_stamp;
+    if (stamps.count++ == 0)
+        stamps.first = stamps.last;
+    return true;
+}
+
+/* The unknown node might be a Valkey node that reads these bytes as a checksum. */
+static void first_message_to_an_unknown_node_has_no_stamp(void **state)
+{
+    site_set();
+    OK(ARBITER, "voters implicit");
+    test_net_run(net, 1000);
+    test_net_watch(net, stamp_note, nullptr);
+    OK(PRIMARY, "meet 10.0.0.%d 6379", SPARE + 1);
+    test_net_run(net, 2000);
+    assert_int_equal(stamps.first, 0);
+    assert_int_not_equal(stamps.last, 0);
+}
+
 static void file_allows_a_rollback_only_with_the_implicit_set(void **state)
 {
     site_set();
@@ -668,6 +696,7 @@ int main(void)
         SITE(primary_without_a_vote_waits_for_a_late_winner),
         SITE(another_voter_finishes_a_change),
         SITE(reset_of_a_former_voter_changes_its_id),
+        SITE(first_message_to_an_unknown_node_has_no_stamp),
         SITE(file_allows_a_rollback_only_with_the_implicit_set),
         cmocka_unit_test(register_text_is_checked),
     };

@@ -124,7 +124,12 @@ void cluster_ping_on(struct cluster *c, struct cluster_link *link, uint32_t rand
         link->met = true;
     }
     link->pinged = true;
-    cluster_send_take(c, link->id, cluster_build_ping(c, type, n->dialect, random));
+    struct cluster_frame *frame = cluster_build_ping(c, type, n->dialect, random);
+    /* A link's first message keeps its reserved fields (bus_reserved.h). The peer may be a Valkey
+     * node, which may take the stamp for a wrong checksum unless it is zero. */
+    if (!n->voters.able && !cluster_voters_explicit(c))
+        bus_store64(frame->bytes + BUS_AT_VOTERS_STAMP, 0);
+    cluster_send_take(c, link->id, frame);
     n->watch.pinged_us = c->now_us;
     n->watch.has_turn = false;
     if (n->ping_sent_us == 0)
