@@ -90,6 +90,9 @@ void election_on_header(struct cluster *c, struct cluster_node *sender, const st
     sender->election.succeeds = m->header.succeeds;
     sender->election.epoch = m->header.current_epoch;
     sender->election.concurrent = m->header.mflags & BUS_MFLAG_CONCURRENT;
+    bool shows_failure = m->header.flags & BUS_NODE_MY_PRIMARY_FAIL;
+    if (!shows_failure || !m->header.replica_of)
+        sender->election.fail_flag_is_stale = shows_failure;
     manual_on_header(c, sender, &m->header);
     if (e->state == ELECTION_WAITING && e->ready_us == 0 && sender->primary == c->self->primary)
         election_advance(c);

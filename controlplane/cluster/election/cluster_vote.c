@@ -97,12 +97,29 @@ bool election_votes_for_self(const struct cluster *c)
            (cluster_sync_on(c) || !election_bars_absent(c, c->self));
 }
 
+/* Returns true if the request is that of a manual failover. Valkey also sets FORCEACK in the
+ * automatic election of a replica that has data and shows BUS_NODE_MY_PRIMARY_FAIL. Its releases
+ * 9.1.0 to 9.1.2 never clear that flag, so it is disregarded while the candidate's own gossip
+ * contradicts it and there is no other sign of a failure. */
+static bool is_manual(const struct cluster *c, const struct cluster_node *candidate,
+                      const struct bus_header *h)
+{
+    const struct cluster_node *primary = candidate->primary;
+    if (!(h->mflags & BUS_MFLAG_FORCEACK))
+        return false;
+    if (!(h->flags & BUS_NODE_MY_PRIMARY_FAIL) || h->offset == 0 || !primary)
+        return true;
+    uint64_t accused_us = primary->records.fail_ignored_us;
+    bool is_accused = accused_us != 0 && c->now_us - accused_us <= cluster_timeout_us(c);
+    return candidate->election.fail_flag_is_stale && !is_down(primary) && !is_accused;
+}
+
 /* Why not; NULL: it gets the vote. */
 static const char *vote_obstacle(const struct cluster *c, const struct cluster_node *sender,
                                  const struct bus_header *h)
 {
     const struct cluster_node *primary = sender->primary;
-    bool forced = h->mflags & BUS_MFLAG_FORCEACK;
+    bool forced = is_manual(c, sender, h);
     if (h->current_epoch < c->current_epoch &&
         (forced || !epoch_is_usable(c, primary, h->current_epoch)))
         return "the epoch of the request is older than this node's current epoch";

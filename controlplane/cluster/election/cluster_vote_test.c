@@ -18,7 +18,7 @@ static struct test_trace *trace;
 struct request {
     unsigned from;
     uint64_t epoch, config_epoch, offset;
-    unsigned primary, mflags;
+    unsigned primary, flags, mflags;
     uint8_t slots[BUS_SLOTS_SIZE];
 };
 
@@ -68,21 +68,27 @@ static struct request request_of(unsigned from)
     return r;
 }
 
+static struct bus_header header_of(const struct request *r, uint16_t type)
+{
+    const char *primary_id = cluster_primary_id(test_net_node(net, 3 + r->primary));
+    return (struct bus_header){.type = type,
+                               .port = 6379,
+                               .cport = 16379,
+                               .flags = (uint16_t)(BUS_NODE_SLAVE | r->flags),
+                               .mflags = (uint8_t)r->mflags,
+                               .current_epoch = r->epoch,
+                               .config_epoch = r->config_epoch,
+                               .offset = r->offset,
+                               .sender =
+                                   (const uint8_t *)cluster_self_id(test_net_node(net, r->from)),
+                               .replica_of = (const uint8_t *)primary_id,
+                               .slots = r->slots};
+}
+
 static void ask(const struct request *r)
 {
     uint8_t frame[BUS_SIZE_PLAIN];
-    const char *primary_id = cluster_primary_id(test_net_node(net, 3 + r->primary));
-    struct bus_header h = {.type = BUS_AUTH_REQUEST,
-                           .port = 6379,
-                           .cport = 16379,
-                           .flags = BUS_NODE_SLAVE,
-                           .mflags = (uint8_t)r->mflags,
-                           .current_epoch = r->epoch,
-                           .config_epoch = r->config_epoch,
-                           .offset = r->offset,
-                           .sender = (const uint8_t *)cluster_self_id(test_net_node(net, r->from)),
-                           .replica_of = (const uint8_t *)primary_id,
-                           .slots = r->slots};
+    struct bus_header h = header_of(r, BUS_AUTH_REQUEST);
     struct bus_writer w;
     bus_write_begin(&w, frame, sizeof(frame), &h);
     assert_true(test_net_inject(net, r->from, VOTER, slice_from(frame, bus_write_end(&w))));
@@ -193,6 +199,73 @@ static void manual_failovers_do_not_wait(void **state)
     r.mflags = BUS_MFLAG_FORCEACK;
     answers(&r, "[   0] 1 persists vote +1\n"
                 "[   2] 1 > 6: auth-ack +1\n");
+}
+
+/* The request of Valkey's best replica in an automatic election. */
+static struct request valkey_request_of(unsigned from)
+{
+    struct request r = request_of(from);
+    r.flags = BUS_NODE_LIGHT_PUBLISH | BUS_NODE_MY_PRIMARY_FAIL;
+    r.mflags = BUS_MFLAG_FORCEACK;
+    assert_true(r.offset > 0);
+    return r;
+}
+
+/* The candidate sends a PING with gossip about its primary, or a FAIL message about it. */
+static void candidate_reports(const struct request *r, uint16_t type, uint16_t primary_flags)
+{
+    uint8_t frame[BUS_SIZE_PLAIN + BUS_GOSSIP_SIZE];
+    struct bus_header h = header_of(r, type);
+    struct bus_writer w;
+    h.current_epoch--;
+    bus_write_begin(&w, frame, sizeof(frame), &h);
+    if (type == BUS_FAIL)
+        bus_write_fail(&w, h.replica_of);
+    else
+        bus_write_gossip(&w, &(struct bus_gossip){.name = h.replica_of, .flags = primary_flags});
+    assert_true(test_net_inject(net, r->from, VOTER, slice_from(frame, bus_write_end(&w))));
+}
+
+static void automatic_election_of_valkey_is_checked(void **state)
+{
+    struct request r = valkey_request_of(3);
+    answers(&r, "[   0] 1 denies 3: its master is up\n");
+    fail_primary();
+    r = valkey_request_of(3);
+    answers(&r, "[   0] 1 persists vote +1\n"
+                "[   2] 1 > 3: auth-ack +1\n");
+    r = valkey_request_of(6);
+    answers(&r, "[   0] 1 denies 6: already voted for a replica of the same master within two node "
+                "timeouts\n");
+    r = valkey_request_of(6);
+    r.offset = 0; /* only an operator forces such a request */
+    answers(&r, "[   0] 1 persists vote +1\n"
+                "[   2] 1 > 6: auth-ack +1\n");
+}
+
+static bool is_granted(const struct request *r)
+{
+    uint64_t given = cluster_counts_get(test_net_node(net, VOTER))->votes_given;
+    ask(r);
+    return cluster_counts_get(test_net_node(net, VOTER))->votes_given > given;
+}
+
+/* Valkey 9.1.0 still shows the flag of an earlier failure in a manual failover. */
+static void stale_failure_flag_of_valkey_is_disregarded(void **state)
+{
+    struct request r = valkey_request_of(3);
+    candidate_reports(&r, BUS_PING, BUS_NODE_MASTER);
+    assert_true(is_granted(&r));
+
+    r = valkey_request_of(3);
+    candidate_reports(&r, BUS_PING, BUS_NODE_MASTER);
+    candidate_reports(&r, BUS_PING, BUS_NODE_MASTER | BUS_NODE_PFAIL);
+    assert_false(is_granted(&r));
+
+    r = valkey_request_of(3);
+    candidate_reports(&r, BUS_PING, BUS_NODE_MASTER);
+    candidate_reports(&r, BUS_FAIL, 0);
+    assert_false(is_granted(&r));
 }
 
 /* Other shards do not wait. */
@@ -372,6 +445,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(another_primary_than_we_know, begin, end),
         cmocka_unit_test_setup_teardown(two_timeouts_between_votes_for_a_shard, begin, end),
         cmocka_unit_test_setup_teardown(manual_failovers_do_not_wait, begin, end),
+        cmocka_unit_test_setup_teardown(automatic_election_of_valkey_is_checked, begin, end),
+        cmocka_unit_test_setup_teardown(stale_failure_flag_of_valkey_is_disregarded, begin, end),
         cmocka_unit_test_setup_teardown(another_shard_at_once, begin, end),
         cmocka_unit_test_setup_teardown(slots_that_have_a_newer_owner, begin, end),
         cmocka_unit_test_setup_teardown(an_empty_replica_beside_one_with_data, begin, end),

@@ -124,6 +124,8 @@ void cluster_gossip_take(struct cluster *c, struct cluster_node *sender,
         }
         if (n == c->self || n == sender || node_has(n, BUS_NODE_HANDSHAKE))
             continue;
+        if (n == sender->primary && m->header.flags & BUS_NODE_MY_PRIMARY_FAIL)
+            sender->election.fail_flag_is_stale = !(entry.flags & (BUS_NODE_PFAIL | BUS_NODE_FAIL));
         if (!node_has_records(sender))
             gossip_report(c, sender, n, entry.flags);
         if (!(entry.flags & (BUS_NODE_PFAIL | BUS_NODE_FAIL)) && entry.ping_sent_s == 0)

@@ -105,6 +105,7 @@ struct election_node {
     uint64_t barred_us;        /* when its last answer was a bar; or 0 */
     bool barred_as_empty;      /* that bar was not for a missed migration */
     bool concurrent;           /* its headers have BUS_MFLAG_CONCURRENT */
+    bool fail_flag_is_stale;   /* it shows BUS_NODE_MY_PRIMARY_FAIL, but gossips no such failure */
     uint64_t acked_epoch;      /* its last vote for us */
     uint64_t epoch;            /* currentEpoch of its last header */
     uint64_t diverged_us;      /* when this shard's primary last named it as diverged; 0: never */
