@@ -155,7 +155,8 @@ size_t ks_mem_usable(size_t size)
  * Objects that a round has replaced are freed together, and the next round wants as many. So a
  * thread keeps up to 1,024 free pieces of each small size at hand; by default 200, beyond which
  * they go back to the arena one by one. It also keeps a batch's worth of each large size, such as
- * the blocks of long replies.
+ * the blocks of long replies. jemalloc 5.4 ignores these three options, and 5.3.0 rejects their
+ * replacement, so thread_cache_size() repeats them.
  *
  * By default, a slab of 1 to 8 KB blocks has only one to four of them if their size is a power of
  * two, and the thread cache is small in proportion. These get slabs like the neighbouring sizes. */
@@ -334,7 +335,7 @@ static void *extent_alloc(extent_hooks_t *hooks, void *address, size_t size, siz
 static bool extent_split(extent_hooks_t *hooks, void *extent, size_t size, size_t size_a,
                          size_t size_b, bool committed, unsigned arena)
 {
-    prefault_note_allocation(hooks_index(hooks));
+    prefault_note_allocation(hooks_index(hooks), size_a);
     return arenas.plain->split(hooks, extent, size, size_a, size_b, committed, arena);
 }
 
@@ -383,8 +384,36 @@ static unsigned arena_make(unsigned index)
     return arena;
 }
 
+/* Sets the limits of malloc_conf for the calling thread's cache, with a control of jemalloc 5.3.1
+ * and later. */
+static void thread_cache_size(void)
+{
+    constexpr unsigned CACHED_SLABS = 8;
+    constexpr unsigned CACHED_LARGE_BLOCKS = 64;
+    constexpr size_t TEXT_BYTES_MAX = 1000; /* jemalloc's limit */
+    constexpr size_t SETTING_BYTES_MAX = 32;
+    char text[TEXT_BYTES_MAX], name[64], *setting = text;
+    size_t len = 0, bytes = 0, bytes_size = sizeof(bytes);
+    unsigned bins = 0, blocks = 0;
+    size_t count_size = sizeof(bins);
+    (void)mallctl("arenas.nbins", &bins, &count_size, nullptr, 0);
+    for (unsigned bin = 0; bin < bins && len < sizeof(text) - 2 * SETTING_BYTES_MAX; bin++) {
+        snprintf(name, sizeof(name), "arenas.bin.%u.nregs", bin);
+        (void)mallctl(name, &blocks, &count_size, nullptr, 0);
+        snprintf(name, sizeof(name), "arenas.bin.%u.size", bin);
+        (void)mallctl(name, &bytes, &bytes_size, nullptr, 0);
+        blocks *= CACHED_SLABS;
+        len += (size_t)snprintf(text + len, sizeof(text) - len, "%zu-%zu:%u|", bytes, bytes,
+                                blocks < KS_MEM_CACHED_BLOCKS ? blocks : KS_MEM_CACHED_BLOCKS);
+    }
+    snprintf(text + len, sizeof(text) - len, "%zu-%d:%u", bytes + 1, INT32_MAX,
+             CACHED_LARGE_BLOCKS);
+    (void)mallctl("thread.tcache.ncached_max.write", nullptr, nullptr, &setting, sizeof(setting));
+}
+
 static void arena_take(unsigned index)
 {
+    thread_cache_size();
     pthread_mutex_lock(&arenas.lock);
     if (arenas.made[index] == 0)
         arenas.made[index] = arena_make(index);
@@ -394,6 +423,7 @@ static void arena_take(unsigned index)
     pthread_mutex_unlock(&arenas.lock);
     if (arena != 0)
         (void)mallctl("thread.arena", NULL, NULL, &arena, sizeof(arena));
+    prefault_thread_attach(index);
 }
 
 void ks_mem_attach(unsigned index)

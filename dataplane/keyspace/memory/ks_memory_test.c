@@ -9,6 +9,7 @@
 #include <unistd.h>
 #include <cmocka.h>
 #include "check.h"
+#include "mover.h"
 
 #ifdef SW_SANITIZE
 
@@ -249,6 +250,61 @@ static void test_a_block_near_another_is_in_its_arena(void **state)
     ks_mem_free(near, 3000);
 }
 
+/* jemalloc's default is 200 blocks, of which a full cache returns half or more. */
+static void test_the_thread_cache_takes_a_batch_of_blocks(void **state)
+{
+    constexpr size_t BLOCK_BYTES = 8; /* too few bytes for jemalloc's garbage collection */
+    void *blocks[KS_MEM_CACHED_BLOCKS / 2];
+    for (size_t i = 0; i < count_of(blocks); i++)
+        blocks[i] = mallocx(BLOCK_BYTES, MALLOCX_TCACHE_NONE);
+    assert_int_equal(mallctl("thread.tcache.flush", nullptr, nullptr, nullptr, 0), 0);
+    size_t before = blocks_outside_slabs(BLOCK_BYTES);
+    for (size_t i = 0; i < count_of(blocks); i++)
+        dallocx(blocks[i], 0);
+    assert_int_equal(blocks_outside_slabs(BLOCK_BYTES), before);
+}
+
+/* Returns the number of blocks that one pass has moved. */
+static uint64_t blocks_move(void **blocks, size_t count, size_t step)
+{
+    struct mover m = {};
+    for (size_t i = 0; i < count; i += step)
+        blocks[i] = mover_move(&m, blocks[i]);
+    return m.hits;
+}
+
+static void test_moves_empty_sparse_slabs_and_then_end(void **state)
+{
+    constexpr size_t BLOCK_BYTES = 448;
+    constexpr size_t SLAB_BLOCKS = 64;
+    constexpr size_t SLABS = 100;
+    constexpr size_t KEPT_ONE_IN = 5;
+    static void *blocks[SLABS * SLAB_BLOCKS];
+    assert_true(mover_is_supported());
+    ks_mem_attach(2); /* an empty arena */
+    for (size_t i = 0; i < count_of(blocks); i++)
+        blocks[i] = mallocx(BLOCK_BYTES, MALLOCX_TCACHE_NONE);
+    assert_int_equal(blocks_move(blocks, count_of(blocks), 1), 0);
+    for (size_t i = 0; i < count_of(blocks); i++)
+        if (i % KEPT_ONE_IN != 0)
+            mover_release(blocks[i]);
+    assert_true(blocks_move(blocks, count_of(blocks), KEPT_ONE_IN) > 0);
+    (void)blocks_move(blocks, count_of(blocks), KEPT_ONE_IN);
+    assert_int_equal(blocks_move(blocks, count_of(blocks), KEPT_ONE_IN), 0);
+    size_t blocks_in_sparse_slabs = 0;
+    for (size_t i = 0; i < count_of(blocks); i += KEPT_ONE_IN) {
+        size_t use[3], size = sizeof(use); /* the free blocks come first */
+        assert_int_equal(mallctl("experimental.utilization.batch_query", use, &size, &blocks[i],
+                                 sizeof(blocks[i])),
+                         0);
+        blocks_in_sparse_slabs += use[0] >= SLAB_BLOCKS / 16;
+    }
+    assert_true(blocks_in_sparse_slabs < SLAB_BLOCKS);
+    for (size_t i = 0; i < count_of(blocks); i += KEPT_ONE_IN)
+        mover_release(blocks[i]);
+    ks_mem_attach(0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -261,6 +317,8 @@ int main(void)
         cmocka_unit_test(test_partly_released_ranges_get_no_huge_pages),
         cmocka_unit_test(test_fully_released_ranges_may_get_huge_pages),
         cmocka_unit_test(test_a_block_near_another_is_in_its_arena),
+        cmocka_unit_test(test_the_thread_cache_takes_a_batch_of_blocks),
+        cmocka_unit_test(test_moves_empty_sparse_slabs_and_then_end),
     };
     ks_mem_init();
     ks_mem_attach(0);

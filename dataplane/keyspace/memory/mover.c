@@ -25,15 +25,15 @@ static bool slab_is_sparse(const void *block)
 #else
 #include <jemalloc/jemalloc.h>
 #include <pthread.h>
+#include "log.h"
 
-/* A size class is left alone while less than this fraction of its slabs' blocks is free. */
-#define CLASS_FREE_MIN_DIVISOR 32
+/* A slab is left alone while less than this fraction of its blocks is free. The free blocks that
+ * remain are then fewer than the default of active-defrag-threshold-lower. */
+constexpr size_t SLAB_FREE_MIN_DIVISOR = 16;
 
-/* The result of experimental.utilization.query. A "bin" is one size class of one arena. */
+/* The result of experimental.utilization.batch_query for one block. */
 struct slab_use {
-    const char *current_slab; /* the slab that serves the bin's next allocation */
     size_t free, blocks, bytes;
-    size_t bin_free, bin_blocks;
 };
 
 static struct {
@@ -44,9 +44,11 @@ static struct {
 
 static void query_prepare(void)
 {
+    static const char name[] = "experimental.utilization.batch_query";
     size_t len = count_of(query.mib);
-    query.supported = ks_mem_malloc_is_jemalloc() &&
-                      mallctlnametomib("experimental.utilization.query", query.mib, &len) == 0;
+    query.supported = ks_mem_malloc_is_jemalloc() && mallctlnametomib(name, query.mib, &len) == 0;
+    if (!query.supported)
+        log_warning("activedefrag has no effect: malloc() is not that of a jemalloc with %s", name);
 }
 
 bool mover_is_supported(void)
@@ -55,24 +57,35 @@ bool mover_is_supported(void)
     return query.supported;
 }
 
-/* jemalloc fills one slab of a bin after the other. Emptying the slabs that are used no more than
- * the bin's average therefore fills the others, and repeated passes converge. */
+/* A large block, which has pages of its own, appears as a full slab. */
+static struct slab_use slab_use_of(const void *block)
+{
+    struct slab_use use = {.blocks = 1};
+    size_t size = sizeof(use);
+    (void)mallctlbymib(query.mib, count_of(query.mib), &use, &size, &block, sizeof(block));
+    return use;
+}
+
+/* Returns true if a copy of the block would be allocated from the same slab. jemalloc does not name
+ * that slab, but a trial allocation shows it. Another thread can only spoil this one decision. */
+static bool slab_is_current(const void *block, const struct slab_use *before)
+{
+    void *trial = ks_mem_alloc_near(block, before->bytes / before->blocks);
+    if (!trial)
+        return true;
+    bool is_current = slab_use_of(block).free < before->free;
+    mover_release(trial);
+    return is_current;
+}
+
+/* jemalloc fills one slab of a size class after the other, the oldest first. Moving blocks from the
+ * other slabs therefore empties the newest ones, and ends when only the current slab is sparse. */
 static bool slab_is_sparse(const void *block)
 {
-    struct slab_use use;
-    size_t size = sizeof(use);
-    if (!mover_is_supported() ||
-        mallctlbymib(query.mib, count_of(query.mib), &use, &size, &block, sizeof(block)) != 0)
+    if (!mover_is_supported())
         return false;
-    if (use.free == 0) /* a full slab, or a large block with pages of its own */
-        return false;
-    if ((uintptr_t)block - (uintptr_t)use.current_slab < use.bytes)
-        return false;
-    if (use.bin_free < use.blocks || use.bin_free < use.bin_blocks / CLASS_FREE_MIN_DIVISOR)
-        return false;
-    /* Up to an eighth above the average, so that evenly used slabs are emptied too. */
-    return 8 * (use.blocks - use.free) * use.bin_blocks <=
-           9 * (use.bin_blocks - use.bin_free) * use.blocks;
+    struct slab_use use = slab_use_of(block);
+    return use.free * SLAB_FREE_MIN_DIVISOR >= use.blocks && !slab_is_current(block, &use);
 }
 
 #endif

@@ -10,6 +10,8 @@
 #define GROWTH_MIN 1
 /* The end of a block may be too short for a slab. An estimate that is too low corrects itself. */
 #define UNUSABLE_FRACTION 64
+/* Blocks need up to this fraction more in pages: jemalloc pads one of 16 KB with a page. */
+constexpr size_t PADDING_FRACTION = 4;
 
 bool prefault_suits(const struct prefault_node *node)
 {
@@ -19,6 +21,12 @@ bool prefault_suits(const struct prefault_node *node)
     uint64_t resident = node->resident > node->used ? node->resident : node->used;
     bool is_near_limit = resident + stocks > node->resident_max / 10 * 9;
     return node->used >= NODE_MIN && !is_nearly_full && !is_near_limit;
+}
+
+size_t prefault_active_estimate(size_t active, size_t taken, size_t live)
+{
+    size_t most = live + live / PADDING_FRACTION;
+    return active + taken < most ? active + taken : most;
 }
 
 /* Returns a multiple of HUGE_PAGE, which is also a size class of jemalloc; 0 for a small arena. */
@@ -85,8 +93,8 @@ void prefault_allow(bool allowed)
 #define POPULATE_BYTES ((size_t)256 << 10) /* in one call, which holds the kernel's mmap_lock */
 
 static struct arena {
-    /* jemalloc's count of the pages in use; NULL until the arena is registered. */
-    alignas(CACHE_LINE) _Atomic(const _Atomic(size_t) *) active_pages;
+    alignas(CACHE_LINE) _Atomic(bool) is_registered;
+    _Atomic(size_t) active, live; /* as in prefault_active_estimate() */
     _Atomic(size_t) due; /* the size at which to wake the helper; NEVER until it has made a step */
     _Atomic(bool) purged, suspended;
     /* A mapping's address plus its number of huge pages, until the helper takes it; or 0. */
@@ -99,18 +107,24 @@ static struct arena {
     size_t rest_bytes;                   /* at most BLOCK_MAX; 0: there is none */
 } arenas[PREFAULT_NO_LCORE + 1];
 
+/* jemalloc's counters of the calling thread, and their difference at its last report. */
+static thread_local struct {
+    struct arena *arena; /* nullptr: the thread is not attached, like the helper */
+    const uint64_t *allocated, *freed;
+    uint64_t live;
+} thread;
+
 static sem_t wakeup;
 static _Atomic(bool) is_allowed; /* its release store publishes wakeup */
 
 static bool arena_is_registered(const struct arena *a)
 {
-    return atomic_load_explicit(&a->active_pages, memory_order_acquire) != NULL;
+    return atomic_load_explicit(&a->is_registered, memory_order_acquire);
 }
 
 static size_t arena_active(const struct arena *a)
 {
-    const _Atomic(size_t) *pages = atomic_load_explicit(&a->active_pages, memory_order_relaxed);
-    return atomic_load_explicit(pages, memory_order_relaxed) * a->page_bytes;
+    return atomic_load_explicit(&a->active, memory_order_relaxed);
 }
 
 static bool arena_may_prefault(const struct arena *a)
@@ -250,34 +264,27 @@ void prefault_allow(bool allowed)
 
 void prefault_arena_add(unsigned index, unsigned arena)
 {
-    char name[64];
-    const _Atomic(size_t) *active_pages;
-    size_t size = sizeof(active_pages);
-    snprintf(name, sizeof(name), "experimental.arenas.%u.pactivep", arena);
     struct arena *a = &arenas[index];
-    size_t page_size = sizeof(a->page_bytes);
-    uint64_t epoch = 1; /* the name exists only once the statistics include the arena */
-    (void)mallctl("epoch", NULL, NULL, &epoch, sizeof(epoch));
-    if (mallctl(name, &active_pages, &size, NULL, 0) != 0 ||
-        mallctl("arenas.page", &a->page_bytes, &page_size, NULL, 0) != 0)
+    size_t size = sizeof(a->page_bytes);
+    if (mallctl("arenas.page", &a->page_bytes, &size, nullptr, 0) != 0)
         return;
     a->flags = MALLOCX_ARENA(arena) | MALLOCX_TCACHE_NONE;
-    atomic_store_explicit(&a->active_pages, active_pages, memory_order_release);
+    atomic_store_explicit(&a->is_registered, true, memory_order_release);
+}
+
+void prefault_thread_attach(unsigned index)
+{
+    size_t size = sizeof(thread.allocated);
+    if (mallctl("thread.allocatedp", &thread.allocated, &size, nullptr, 0) != 0 ||
+        mallctl("thread.deallocatedp", &thread.freed, &size, nullptr, 0) != 0)
+        return; /* jemalloc was built without statistics */
+    thread.live = *thread.allocated - *thread.freed;
+    thread.arena = &arenas[index];
 }
 
 void prefault_arena_suspend(unsigned index, bool suspended)
 {
     atomic_store_explicit(&arenas[index].suspended, suspended, memory_order_relaxed);
-}
-
-void prefault_note_allocation(unsigned index)
-{
-    struct arena *a = &arenas[index];
-    if (!arena_may_prefault(a) ||
-        arena_active(a) < atomic_load_explicit(&a->due, memory_order_relaxed))
-        return;
-    if (atomic_exchange_explicit(&a->due, NEVER, memory_order_relaxed) != NEVER)
-        (void)sem_post(&wakeup);
 }
 
 static void due_lower(struct arena *a, size_t to)
@@ -288,14 +295,39 @@ static void due_lower(struct arena *a, size_t to)
                                                       memory_order_relaxed);
 }
 
-/* The stock may be gone, and the arena may have shrunk far below the size that is due. */
-void prefault_note_purge(unsigned index)
+/* A thread also frees the blocks of other arenas, so its arena's live bytes could become negative.
+ * The other arena then seems to grow while it reuses those blocks, and gets at most one stock. */
+static void arena_size_follow(struct arena *a, size_t taken)
+{
+    uint64_t thread_live = *thread.allocated - *thread.freed;
+    int64_t change = (int64_t)(thread_live - thread.live);
+    thread.live = thread_live;
+    int64_t sum = (int64_t)atomic_load_explicit(&a->live, memory_order_relaxed) + change;
+    size_t live = sum > 0 ? (size_t)sum : 0;
+    atomic_store_explicit(&a->live, live, memory_order_relaxed);
+    atomic_store_explicit(&a->active, prefault_active_estimate(arena_active(a), taken, live),
+                          memory_order_relaxed);
+}
+
+void prefault_note_allocation(unsigned index, size_t bytes)
 {
     struct arena *a = &arenas[index];
-    if (!arena_is_registered(a))
+    if (a != thread.arena)
         return;
-    atomic_store_explicit(&a->purged, true, memory_order_relaxed);
-    due_lower(a, arena_active(a) + STEP_BYTES);
+    arena_size_follow(a, bytes);
+    /* The stock may be gone, and the arena may have shrunk far below the size that is due. */
+    if (atomic_load_explicit(&a->purged, memory_order_relaxed))
+        due_lower(a, arena_active(a) + STEP_BYTES);
+    if (!arena_may_prefault(a) ||
+        arena_active(a) < atomic_load_explicit(&a->due, memory_order_relaxed))
+        return;
+    if (atomic_exchange_explicit(&a->due, NEVER, memory_order_relaxed) != NEVER)
+        (void)sem_post(&wakeup);
+}
+
+void prefault_note_purge(unsigned index)
+{
+    atomic_store_explicit(&arenas[index].purged, true, memory_order_relaxed);
 }
 
 void prefault_note_metadata(unsigned index, void *start, size_t bytes)

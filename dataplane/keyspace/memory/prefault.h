@@ -25,6 +25,11 @@ struct prefault_node {
 /* Returns false if the node is small, or if the stocks would bring it near a limit. */
 bool prefault_suits(const struct prefault_node *node);
 
+/* Returns the new estimate of an arena's pages in use, after it has taken more of them. jemalloc's
+ * own figure needs the arena's locks, and no hook reports freed pages. So the estimate is limited
+ * by live, the bytes that the arena's threads have allocated and not freed. */
+[[nodiscard]] size_t prefault_active_estimate(size_t active, size_t taken, size_t live);
+
 struct prefault_plan {
     size_t active;  /* the arena's pages in use at the last step */
     size_t stock;   /* an estimate */
@@ -52,10 +57,12 @@ void prefault_allow(bool allowed);
 
 /* Registers jemalloc's arena of an lcore. Call it once. */
 void prefault_arena_add(unsigned index, unsigned arena);
+/* Counts the calling thread's allocations from now on as the growth of that lcore's arena. */
+void prefault_thread_attach(unsigned index);
 /* Suspends or resumes an arena's prefaulting. Suspend it while free pages are purged early. */
 void prefault_arena_suspend(unsigned index, bool suspended);
-/* Reports that the arena is allocating pages. */
-void prefault_note_allocation(unsigned index);
+/* Reports that the arena is allocating so many bytes of pages. */
+void prefault_note_allocation(unsigned index, size_t bytes);
 /* Reports that the arena has returned pages to the kernel. */
 void prefault_note_purge(unsigned index);
 /* Reports a new mapping for the arena's metadata, which is never unmapped. */

@@ -100,6 +100,21 @@ static void test_growth_before_a_purge_does_not_replace_the_stock(void **state)
     assert_int_equal(prefault_plan_step(&m.plan, m.plan.active + MB, true, m.now_us + MS), 0);
 }
 
+static void test_the_estimate_follows_growth_but_not_turnover(void **state)
+{
+    const size_t block = 16 << 10, padded = block + 4096;
+    size_t active = 0, live = 0;
+    for (unsigned i = 0; i < 1000; i++) {
+        live += block;
+        active = prefault_active_estimate(active, padded, live);
+    }
+    assert_int_equal(active, 1000 * padded);
+    for (unsigned i = 0; i < 1000; i++)
+        active = prefault_active_estimate(active, padded, live);
+    assert_int_equal(active, 1000 * padded);
+    assert_int_equal(prefault_active_estimate(active, padded, block), padded);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -108,6 +123,7 @@ int main(void)
         cmocka_unit_test(test_a_slow_arena_gets_no_stock_until_a_burst),
         cmocka_unit_test(test_a_purged_stock_is_replaced_only_during_growth),
         cmocka_unit_test(test_growth_before_a_purge_does_not_replace_the_stock),
+        cmocka_unit_test(test_the_estimate_follows_growth_but_not_turnover),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
