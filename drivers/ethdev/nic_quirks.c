@@ -4,13 +4,16 @@
 #include "check.h"
 #include "offload.h"
 
+/* RTE_ETHDEV_QUEUE_STAT_CNTRS, which is private to the drivers from DPDK 25.11 on. */
+constexpr uint16_t BNXT_COUNTED_QUEUES = 16;
+
 static const struct {
     const char *driver; /* a glob pattern */
     struct nic_quirks quirks;
 } table[] = {
     {"mlx5*", {.fixed_rx_chains = true, .scalar_scatter = true}},
     /* All queues of a BCM575xx share one interrupt, and the driver does not reveal the chip. */
-    {"net_bnxt*", {.unreliable_interrupts = true, .counted_queues = RTE_ETHDEV_QUEUE_STAT_CNTRS}},
+    {"net_bnxt*", {.unreliable_interrupts = true, .counted_queues = BNXT_COUNTED_QUEUES}},
     {"net_bnxt*", {.aggregation_ring = 4, .scalar_scatter = true}},
     /* One interrupt serves RX, link changes and everything else. */
     {"net_e1000_em*", {.unreliable_interrupts = true}},
