@@ -3,6 +3,7 @@ inc_drivers = include_directories('capture', 'dpdk', 'eal', 'ethdev', 'fault', '
 
 # Workarounds for defects in DPDK, which replace these functions at link time.
 dpdk_wraps = ['rte_intr_efd_disable', 'rte_intr_callback_unregister', 'epoll_wait'] # dpdk_intr.c
+dpdk_wraps += 'rte_net_make_rarp_packet' # dpdk_announce.c
 dpdk_wraps += 'ioctl' # dpdk_ioctl.c
 dpdk_wraps += 'rte_eth_link_get_nowait' # dpdk_bond.c
 dpdk_workarounds = []
@@ -13,7 +14,7 @@ endif
 
 drivers_lib = static_library('drivers', dpdk_workarounds,
   'capture/capture_file.c', 'capture/capture_queue.c', 'capture/capture_tailqs.c', 'capture/capturer.c',
-  'dpdk/dpdk_bond.c', 'dpdk/dpdk_intr.c', 'dpdk/dpdk_ioctl.c', 'dpdk/dpdk_log.c', 'dpdk/dpdk_nvidia.c',
+  'dpdk/dpdk_announce.c', 'dpdk/dpdk_bond.c', 'dpdk/dpdk_intr.c', 'dpdk/dpdk_ioctl.c', 'dpdk/dpdk_log.c', 'dpdk/dpdk_nvidia.c',
   'eal/eal.c', 'eal/eal_args.c', 'eal/eal_devices.c', 'eal/eal_folders.c', 'eal/eal_machine.c',
   'ethdev/ethdev_bond.c', 'ethdev/ethdev_bond_link.c', 'ethdev/ethdev_bond_queue.c', 'ethdev/ethdev_error.c',
   'ethdev/ethdev_fallback.c', 'ethdev/ethdev_filters.c', 'ethdev/ethdev_reset.c', 'ethdev/ethdev_rss.c',
@@ -123,6 +124,11 @@ foreach name : ['allmulticast_enable', 'dev_adjust_nb_rx_tx_desc', 'dev_configur
                 'tx_queue_setup', 'xstats_get', 'xstats_get_names', 'rx_burst_mode_get', 'tx_burst_mode_get']
   mock_nic_link_args += '-Wl,--wrap=rte_eth_' + name
 endforeach
+
+if with_tests
+  test('conformance/newest_dpdk', files('../tests/newest_dpdk.py'), args: meson.project_build_root(), suite: 'conformance',
+    timeout: 600)
+endif
 
 if cmocka.found()
   # EAL keeps much of its memory until the process ends.

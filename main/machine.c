@@ -407,7 +407,7 @@ static bool monitor_begin(struct machine *m, char err[MACHINE_ERROR_SIZE])
     m->monitor = port_monitor_new(&(struct port_monitor_options){
         .port = m->port,
         .xstats = config_get()->metrics_port != 0,
-        .polled = machine_bond_watch,
+        .polled = machine_announce_watch,
         .arg = m,
     });
     if (m->monitor == NULL)

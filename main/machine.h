@@ -8,6 +8,7 @@
 #include "flow.h"
 #include "lcore.h"
 #include "machine_addresses.h"
+#include "machine_announce.h"
 #include "machine_bond.h"
 #include "machine_info.h"
 #include "port_monitor.h"
@@ -38,7 +39,7 @@ struct machine {
     bool helpers_can_prefault;      /* their CPUs suit it (prefault.h) */
     bool heart_stopped[LCORES_MAX]; /* told already */
     struct machine_sample sample;
-    struct machine_bond bond;
+    struct machine_announce announce;
     struct machine_addresses addresses;
     struct port_monitor *monitor;
     struct tcp_orphan *left; /* of the node that was here before (orphan_file.h) */

@@ -8,6 +8,7 @@
 #include <rte_log.h>
 #include <xdp/libxdp.h>
 #include "clock.h"
+#include "dpdk_announce.h"
 #include "log.h"
 
 #define LINE_SIZE 256
@@ -51,7 +52,7 @@ static void line_done(bool error)
     if (empty)
         return;
     if (!collecting) {
-        if (error)
+        if (error && strstr(line, DPDK_ANNOUNCE_COMPLAINT) == NULL)
             warn();
         else
             log_debug("dpdk: %s", line);

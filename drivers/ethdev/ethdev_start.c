@@ -189,6 +189,14 @@ static bool configuration_apply(const struct ethdev_port *port, const struct rte
     return ethdev_fail_driver(port, err, "cannot configure one queue for each lcore", why);
 }
 
+/* virtio needs an interrupt to announce the node after a live migration (dpdk_announce.h), and has
+ * no RX interrupts under UIO. The link of every other device is polled. */
+static bool wants_link_interrupt(const struct ethdev_port *port, const struct rte_eth_dev_info *dev)
+{
+    return strcmp(dev->driver_name, "net_virtio") == 0 && !port->interrupts_refused &&
+           (*dev->dev_flags & RTE_ETH_DEV_INTR_LSC) != 0;
+}
+
 static bool configure(struct ethdev_port *port, char *err)
 {
     struct rte_eth_dev_info dev;
@@ -233,6 +241,7 @@ static bool configure(struct ethdev_port *port, char *err)
         return ethdev_fail(port, err, "too few packet buffers (af_xdp reserves 2048 for RX)", why);
     }
     conf.intr_conf.rmv = ethdev_reports_removal(&dev);
+    conf.intr_conf.lsc = wants_link_interrupt(port, &dev);
     conf.intr_conf.rxq = port->kind->wake != PORT_WAKE_NONE &&
                          port->kind->wake != PORT_WAKE_SOCKET && !port->interrupts_refused &&
                          !port->quirks.unreliable_interrupts && port_device_wakes(&port->spec);

@@ -55,6 +55,8 @@ OPERATION(dev_info_get, true, (id, info), uint16_t id, struct rte_eth_dev_info *
     int code = __real_rte_eth_dev_info_get(nic->port_id, info);
     if (is->has_removal_event && !(*info->dev_flags & RTE_ETH_DEV_INTR_RMV))
         *(uint32_t *)(uintptr_t)info->dev_flags |= RTE_ETH_DEV_INTR_RMV; /* DPDK checks it too */
+    if (is->has_link_interrupt && !(*info->dev_flags & RTE_ETH_DEV_INTR_LSC))
+        *(uint32_t *)(uintptr_t)info->dev_flags |= RTE_ETH_DEV_INTR_LSC;
     info->driver_name = is->driver;
     info->if_index = is->shares_mtu ? nic->wire_index : 0;
     info->max_rx_queues = info->max_tx_queues = MOCK_QUEUES_MAX;
@@ -181,7 +183,7 @@ OPERATION(dev_start, true, (id), uint16_t id)
         nic->is.failing_starts--;
         return -EIO;
     }
-    if ((nic->is.start_refuses_interrupts && nic->conf.intr_conf.rxq) ||
+    if ((nic->is.start_refuses_interrupts && mock_has_interrupts(nic)) ||
         (nic->is.start_refuses_offloads && (nic->conf.txmode.offloads & CHECKSUM_OFFLOADS)))
         return -EIO;
     CHECK(__real_rte_eth_dev_start(nic->port_id) == 0);

@@ -11,6 +11,8 @@
 #include <sys/ioctl.h>
 #include <sys/socket.h>
 #include <unistd.h>
+#include <rte_alarm.h>
+#include <rte_arp.h>
 #include <rte_eth_ring.h>
 #include <rte_ring.h>
 #include "beside.h"
@@ -115,6 +117,14 @@ static void event_raise(const struct mock_nic *nic, uint64_t event)
                                      NULL);
 }
 
+/* Runs on EAL's interrupt thread, like virtio_notify_peers(). */
+static void peers_notify(void *arg)
+{
+    struct mock_nic *nic = arg;
+    struct rte_mbuf *rarp = rte_net_make_rarp_packet(nic->queue[0].pool, &nic->mac);
+    MOCK_REQUIRE(nic, rarp == NULL, "the interrupt thread would transmit on an lcore's queue");
+}
+
 static void *wire_run(void *arg)
 {
     struct mock_nic *nic = arg;
@@ -128,6 +138,9 @@ static void *wire_run(void *arg)
             CHECK(mock_profile_apply(&nic->is, (const char *)frame + 14));
         else
             mock_rx_frame(nic, frame, (uint32_t)len);
+        if (nic->is.migrated && nic->started && mock_has_interrupts(nic))
+            CHECK(rte_eal_alarm_set(1, peers_notify, nic) == 0);
+        nic->is.migrated = 0;
         uint64_t event = nic->is.raise_event;
         nic->is.raise_event = 0;
         if (event == RTE_ETH_EVENT_INTR_RMV && !nic->conf.intr_conf.rmv)
@@ -218,12 +231,11 @@ WRAP(int, rte_eth_dev_get_port_by_name, const char *name, uint16_t *id)
     return __real_rte_eth_dev_get_port_by_name(name, id);
 }
 
-/* A mock NIC is bound to vfio-pci. */
 WRAP(ssize_t, readlink, const char *path, char *target, size_t size)
 {
     for (int i = 0; i < nic_count; i++)
         if (strstr(path, nics[i]->address) != NULL && strstr(path, "/driver") != NULL)
-            return snprintf(target, size, "../vfio-pci");
+            return snprintf(target, size, nics[i]->is.uio ? "../uio_pci_generic" : "../vfio-pci");
     return __real_readlink(path, target, size);
 }
 

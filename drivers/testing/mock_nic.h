@@ -91,6 +91,10 @@ struct mock_nic *mock_nic_find(uint16_t port_id);
 #define MOCK_REQUIRE(nic, condition, ...) ((condition) ? (void)0 : mock_violation(nic, __VA_ARGS__))
 bool mock_wire_mtu_set(const struct mock_nic *nic, uint16_t mtu);
 bool mock_lcores_run(void);
+static inline bool mock_has_interrupts(const struct mock_nic *nic)
+{
+    return nic->conf.intr_conf.lsc || nic->conf.intr_conf.rxq;
+}
 /* Requires a started device and, while the lcores run, the queue's own lcore. */
 void mock_queue_check(const struct mock_queue *q, const char *call);
 /* Requires, while the lcores run, a thread that is neither an lcore nor the control thread. */

@@ -200,6 +200,17 @@ static const struct mock_profile profiles[] = {
      .has_set_mtu = 1,
      .reclaim_at = WHOLE_RING,        /* sfc_ef10_tx.c:635 */
      .interrupt_queues = ALL_QUEUES}, /* sfc_intr.c:168 */
+    /* Only its interrupts follow the driver: virtio_dev_start(), virtio_interrupt_handler(). */
+    {.name = "virtio",
+     .driver = "net_virtio",
+     .max_mtu = 1500, /* chosen, like the ring */
+     .ring_min = 256,
+     .ring_max = 256,
+     .has_stats = 1,
+     .has_filters = 1,
+     .has_link_interrupt = 1,
+     .reclaim_at = 32,
+     .interrupt_queues = ALL_QUEUES},
 };
 
 static const struct {

@@ -34,6 +34,7 @@ enum mock_kind {
     X(has_filters)                                                                               \
     X(has_set_mtu)                                                                               \
     X(has_removal_event) /* raised only if intr_conf.rmv is set */                               \
+    X(has_link_interrupt)                                                                        \
     X(has_burst_mode)                                                                            \
     X(has_pause_counter)                                                                         \
     X(counted_queues)    /* opackets covers only this many queues */                             \
@@ -64,6 +65,7 @@ enum mock_kind {
     X(aggregation_ring)   /* scattered RX fills a second ring, this many times as large */       \
     X(configure_sets_mtu) /* on the kernel interface too */                                      \
     X(scalar_scatter)     /* scattered RX has no vector function */                              \
+    X(uio)                /* the device is bound to uio_pci_generic instead of vfio-pci */       \
     X(start_refuses_interrupts)                                                                  \
     X(start_refuses_offloads)                                                                    \
     /* Faults. */                                                                                \
@@ -79,6 +81,7 @@ enum mock_kind {
     X(paused)      /* the switch sends pause frames */                                           \
     X(hung)        /* nothing is sent until the device has been stopped this many times */       \
     X(blocked)     /* link and statistics queries do not return while this is set */             \
+    X(migrated)    /* the hypervisor requests an announcement, once */                           \
     X(raise_event) /* raises this enum rte_eth_event_type once */
 
 struct mock_profile {

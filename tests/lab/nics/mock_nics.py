@@ -189,6 +189,32 @@ def host_mtu(before, mtu, nic="mlx5"):
         expect("the RX ring with 2 KB buffers", node.xstat("mock_rx_ring_frames"), 256 if mtu == 9000 else 1024)
 
 
+def live_migration(nic):
+    """The node announces both of its addresses when the hypervisor asks for it."""
+    every_protocol = socket.htons(3)
+    with Node(nic) as node, node.client() as client, socket.socket(socket.AF_PACKET, socket.SOCK_RAW, every_protocol) as wire:
+        expect("RX interrupts", "wake-up: RX notification" in node.log(), "uio" not in nic)
+        transfer(client, [10])
+        ip4, ip6 = socket.inet_aton(node.hosts[0]), socket.inet_pton(socket.AF_INET6, node.hosts[1])
+        wire.bind((node.wires[0], 0))
+        wire.settimeout(PATIENCE_S)
+        node.configure("migrated=1")
+        within(PATIENCE_S, "the request arrives", lambda: "reports a live migration" in node.log())
+        arp = advertisements = 0
+        while min(arp, advertisements) < 3:  # more than the announcements at startup
+            frame, (_, _, direction, *_) = wire.recvfrom(2048)
+            if direction != socket.PACKET_OUTGOING:
+                arp += frame[12:14] == b"\x08\x06" and frame[28:32] == frame[38:42] == ip4
+                advertisements += frame[:2] == b"\x33\x33" and frame[54:55] == b"\x88" and frame[62:78] == ip6
+        transfer(client, [10])
+        node.expect_fallbacks()
+
+
+def refused_link_interrupt():
+    with Node("virtio,uio=1,start_refuses_interrupts=1") as node, node.client() as client:
+        transfer(client, [10])
+
+
 def too_many_queues():
     node = Node("iavf", lcores=17, buffers=1024, leaks=True)
     with contextlib.suppress(Failed), node:
@@ -402,6 +428,9 @@ CASES = {
         "host-mtu-kept": case(host_mtu, 9000, 1500),
         "host-mtu-raised": case(host_mtu, 1500, 9000),
         "host-mtu-old-driver": case(host_mtu, 1500, 9000, "mlx5,configure_sets_mtu=0,needs_set_mtu=1"),
+        "live-migration-vfio": case(live_migration, "virtio"),
+        "live-migration-uio": case(live_migration, "virtio,uio=1"),
+        "refused-link-interrupt": refused_link_interrupt,
         "too-many-queues": too_many_queues,
         "crowded-pool": crowded_pool,
         "small-pool": small_pool,
