@@ -22,6 +22,30 @@ static const struct {
     {"tcp-keepalive", 0, INT32_MAX},
 };
 
+/* Keywords of Redis 8 and Valkey 9 for directives that the node has, and the nearest value here. */
+static const struct {
+    const char *name, *keyword, *nearest;
+} keywords[] = {
+    {"cluster-replica-no-failover", "if-empty", "no"}, /* an unsynchronised replica never runs */
+    {"cluster-slot-stats-enabled", "cpu", "yes"},
+    {"cluster-slot-stats-enabled", "mem", "yes"},
+    {"cluster-slot-stats-enabled", "net", "yes"},
+    {"rdbcompression", "lz4", "yes"},
+    {"rdbcompression", "lzf", "yes"},
+    {"rdbcompression", "zstd", "yes"},
+    {"repl-diskless-load", "flush-before-load", "disabled"},
+    {"repl-diskless-load", "flushdb", "disabled"},
+};
+
+static const char *keyword_nearest(const struct option *option, struct slice value)
+{
+    for (size_t i = 0; i < count_of(keywords); i++)
+        if (strcmp(keywords[i].name, option->name) == 0 &&
+            slice_equal_word(value, keywords[i].keyword))
+            return keywords[i].nearest;
+    return nullptr;
+}
+
 /* Returns false unless the value is outside the node's range, but inside Redis's. */
 static bool nearest_find(const struct option *option, struct slice value, int64_t *nearest)
 {
@@ -48,6 +72,12 @@ struct slice config_clamp(struct slice name, struct slice value, char text[CONFI
     int index = config_option_find(name);
     int64_t nearest;
     text[0] = '\0';
+    const char *keyword = index < 0 ? nullptr : keyword_nearest(option_resolve(index), value);
+    if (keyword) {
+        snprintf(text, CONFIG_ERROR_SIZE, "WARNING: %s %.*s is not supported: using %s",
+                 config_option_name(index), (int)value.len, (const char *)value.data, keyword);
+        return slice_str(strrchr(text, ' ') + 1);
+    }
     if (index < 0 || !nearest_find(option_resolve(index), value, &nearest))
         return value;
     snprintf(text, CONFIG_ERROR_SIZE, "WARNING: %s %.*s is outside the supported range: using %lld",

@@ -1,4 +1,4 @@
-/* Tuning values that Redis 7.4 or Valkey accepts, but that are outside the node's range. Pure. */
+/* Tuning values that Redis or Valkey accepts, but that are outside the node's range. Pure. */
 #pragma once
 #include "config.h"
 

@@ -123,6 +123,8 @@ static bool ciphers_set(SSL_CTX *ctx, const struct config *config, char err[CONF
         fault = "tls-ciphers: OpenSSL supports none of the listed ciphers";
     else if (suites[0] && SSL_CTX_set_ciphersuites(ctx, suites) != 1)
         fault = "tls-ciphersuites: the list contains an unsupported cipher suite";
+    else if (config->tls_groups[0] && SSL_CTX_set1_groups_list(ctx, config->tls_groups) != 1)
+        fault = "tls-groups: the list contains an unsupported group";
     if (fault == NULL)
         return true;
     snprintf(err, CONFIG_ERROR_SIZE, "%s", fault);

@@ -130,6 +130,7 @@ static void test_both_sides_follow_the_directives(void **state)
     give(config, "tls-protocols", "tlsv1.1  TLSv1.3 ");
     give(config, "tls-session-caching", "no");
     give(config, "tls-ciphersuites", "TLS_AES_128_GCM_SHA256");
+    give(config, "tls-groups", "X25519:P-256");
     give(config, "tls-client-cert-file", path("b.crt"));
     give(config, "tls-client-key-file", path("b.key"));
     give(config, "tls-client-key-file-pass", "open sesame");
@@ -191,6 +192,7 @@ static void test_refusals_name_the_cause(void **state)
     REFUSED("tls-ciphers: OpenSSL supports none of the listed ciphers", "tls-ciphers", "ROT13");
     REFUSED("tls-ciphersuites: the list contains an unsupported cipher suite", "tls-ciphersuites",
             "ROT13");
+    REFUSED("tls-groups: the list contains an unsupported group", "tls-groups", "X25519:ROT13");
 }
 
 static void dh_params_write(const char *file_path)

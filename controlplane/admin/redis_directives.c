@@ -105,8 +105,8 @@ unsigned redis_directive_count(void)
 
 bool redis_directive_is_secret(struct slice name)
 {
-    static const char *const secrets[] = {"masterauth", "tls-client-key-file-pass",
-                                          "tls-key-file-pass", "user"};
+    static const char *const secrets[] = {"masterauth", "tls-alt-key-file-pass",
+                                          "tls-client-key-file-pass", "tls-key-file-pass", "user"};
     for (size_t i = 0; i < count_of(secrets); i++) {
         if (slice_equal_word(name, secrets[i]))
             return true;

@@ -198,6 +198,26 @@ static void test_who_loses_nothing_is_not_told(void **state)
     expect_told("ip 10.0.0.1/24\n", 2, args, "");
 }
 
+static void test_directives_of_redis_8_12_and_valkey_9_2(void **state)
+{
+    char text[CONFIG_ERROR_SIZE];
+    const char *const harmless[] = {
+        "backupdirname backupdir", "hash-min-template-entries 4", "off-cpu-tracking yes",
+        "repl-compression no",     "repl-compression 3",          "repl-throttling-enabled no",
+        "preload-file ''",         "maxmemory-scripts 0",         "events-per-io-thread 2"};
+    const char *const relied_on[] = {"preload-file rdb:/backup.rdb", "bitmap-default-roaring yes",
+                                     "client-default-resp 3", "maxmemory-scripts 5%",
+                                     "tls-alt-cert-file rsa.crt"};
+    for (size_t i = 0; i < count_of(harmless); i++)
+        assert_int_equal(judge(harmless[i], text), REDIS_DIRECTIVE_ACCEPTED);
+    for (size_t i = 0; i < count_of(relied_on); i++)
+        assert_int_equal(judge(relied_on[i], text), REDIS_DIRECTIVE_REFUSED);
+    assert_true(redis_directive_is_secret(slice_str("tls-alt-key-file-pass")));
+    expect_told("rdbcompression zstd\nrepl-diskless-load flushdb\n", 0, nullptr,
+                "WARNING: rdbcompression zstd is not supported: using yes\n"
+                "WARNING: repl-diskless-load flushdb is not supported: using disabled\n");
+}
+
 static unsigned lines_told;
 static char last_told[64];
 
@@ -235,6 +255,7 @@ int main(void)
         cmocka_unit_test(test_files_with_them),
         cmocka_unit_test(test_who_means_both_is_told),
         cmocka_unit_test(test_who_loses_nothing_is_not_told),
+        cmocka_unit_test(test_directives_of_redis_8_12_and_valkey_9_2),
         cmocka_unit_test(test_notes_are_bounded),
         cmocka_unit_test(test_a_timeout_beyond_the_range_is_clamped),
     };

@@ -109,12 +109,42 @@ def check_ranges(program):
     expect("a value that the server refuses", isinstance(node.call("CONFIG", "SET", "hz", -1), Error), True)
 
 
+def config_test(*arguments):
+    return subprocess.run([BINARY, "--test-config", *arguments, "--nic", "kernel", "--dir", NODE], capture_output=True, text=True)
+
+
+def check_shipped_file(variable, name):
+    """A server that is given by path lies in its source tree. The node accepts the file that it ships, and knows every
+    directive of its table, including the hidden ones."""
+    source = os.environ.get(variable)
+    if not source or not os.path.exists(os.path.join(source, "config.c")):
+        return
+    done = config_test(os.path.join(source, "..", name), "--pidfile", "")
+    expect("%s: %s" % (name, done.stderr), done.returncode, 0)
+    table = re.findall(rb'create\w+Config\("([^"]+)", (?:"([^"]+)"|NULL)', read(os.path.join(source, "config.c")))
+    assert len(table) > 200, table
+    node = connect()
+    names = {name for row in table for name in row if name} - settings(node).keys()
+    expect("unknown directives", [name for name in sorted(names) if b"Unknown option" in node.call("CONFIG", "SET", name, "x")], [])
+
+
+def check_protected_bus():
+    cluster = "--cluster-bus-port-protected-mode", "yes", "--cluster-enabled", "yes"
+    refusal = config_test(*cluster)
+    expect("an open bus", (refusal.returncode, "needs cluster-secret-file or tls-cluster" in refusal.stderr), (1, True))
+    with tempfile.NamedTemporaryFile("w") as secret:
+        print(os.urandom(32).hex(), file=secret, flush=True)
+        done = config_test(*cluster, "--cluster-secret-file", secret.name)
+        expect("a bus with a secret: " + done.stderr, done.returncode, 0)
+
+
 def check_aliases(own):
     node = start_with([b"primaryauth hush-1", b"primaryuser hush-2", b"loglevel verbose", b"slowlog-log-slower-than 0"], own)
     expect("the file's aliases", settings(node, "master*"), {b"masterauth": b"hush-1", b"masteruser": b"hush-2"})
     expect("CONFIG SET", node.call("CONFIG", "SET", "primaryauth", b"hush\0-3", "PrimaryUser", "hush-4"), b"OK")
     wanted = {b"primaryauth": b"hush\0-3", b"primaryuser": b"hush-4"}
     expect("CONFIG GET", settings(node, "primary*"), wanted)
+    expect("a refused secret", isinstance(node.call("CONFIG", "SET", "tls-alt-key-file-pass", "hush-5"), Error), True)
     expect("a secret in the slow log", "hush" in repr(node.call("SLOWLOG", "GET", -1)), False)
     expect("CONFIG REWRITE", node.call("CONFIG", "REWRITE"), b"OK")
     expect("the old secrets in the file", [word for word in (b"hush-1", b"hush-2") if word in read(CONF)], [])
@@ -132,6 +162,9 @@ def main():
     check_ranges("redis-7.4-server")
     for program in "redis-7.4-server", "redis-8.8-server", "valkey-9.1-server":
         check_server(program, own)
+    check_shipped_file("SLOTWIRE_REDIS_DIR", "redis.conf")
+    check_shipped_file("SLOTWIRE_VALKEY_DIR", "valkey.conf")
+    check_protected_bus()
     check_aliases(own)
 
 

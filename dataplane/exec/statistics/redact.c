@@ -39,7 +39,9 @@ static void redact_config(const struct slice *argv, uint32_t argc, struct slice 
 {
     for (uint32_t i = 2; i + 1 < argc; i += 2) {
         int option = config_option_find(argv[i]);
-        if (option >= 0 && config_option_flags(option) & SECRET)
+        /* The node refuses Valkey's second certificate, but the password is a real one. */
+        if (option >= 0 ? config_option_flags(option) & SECRET
+                        : slice_equal_word(argv[i], "tls-alt-key-file-pass"))
             redact(room, i + 1);
     }
 }
