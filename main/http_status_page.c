@@ -1,15 +1,77 @@
 #include "http_status_page.h"
 #include <inttypes.h>
+#include <openssl/evp.h>
+#include <openssl/sha.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include "cluster_domains.h"
 #include "cluster_print.h"
 #include "control.h"
 #include "http_routes.h"
 
+/* Debian 12's ccache does not notice a change of an embedded file, unless it runs the preprocessor.
+ * The name __TIME__ in this comment makes it do so. */
+static const unsigned char html[] = {
+#embed "status_page/page.html" suffix(, 0)
+};
+static const unsigned char style[] = {
+#embed "status_page/page.css"
+};
+static const unsigned char script[] = {
+#embed "status_page/page.js"
+};
+
+constexpr size_t DIGEST_TEXT_SIZE = (SHA256_DIGEST_LENGTH + 2) / 3 * 4 + 1; /* in base64 */
+constexpr size_t HEADERS_SIZE = 512;
+
+char status_page_headers[HEADERS_SIZE];
+
+/* Returns false if OpenSSL is out of memory. */
+static bool digest_print(unsigned char text[DIGEST_TEXT_SIZE], struct slice content)
+{
+    unsigned char digest[SHA256_DIGEST_LENGTH];
+    return SHA256(content.data, content.len, digest) &&
+           EVP_EncodeBlock(text, digest, sizeof(digest)) > 0;
+}
+
+/* The policy admits only the page's own style and script. */
+static bool headers_write(void)
+{
+    unsigned char style_digest[DIGEST_TEXT_SIZE], script_digest[DIGEST_TEXT_SIZE];
+    if (!digest_print(style_digest, slice_from(style, sizeof(style))) ||
+        !digest_print(script_digest, slice_from(script, sizeof(script))))
+        return false;
+    snprintf(status_page_headers, HEADERS_SIZE,
+             "Content-Security-Policy: default-src 'none'; style-src 'sha256-%s'; "
+             "script-src 'sha256-%s'; connect-src 'self'; img-src data:; base-uri 'none'; "
+             "form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'\r\n"
+             "Referrer-Policy: no-referrer\r\n",
+             style_digest, script_digest);
+    return true;
+}
+
+/* Appends the HTML up to the end tag, and then the element's content. Returns the remaining HTML.
+ */
+static const char *element_fill(struct text *body, const char *from, const char *end_tag,
+                                struct slice content)
+{
+    const char *end = strstr(from, end_tag);
+    CHECK(end != nullptr);
+    text_append(body, from, (size_t)(end - from));
+    text_append(body, (const char *)content.data, content.len);
+    return end;
+}
+
 enum http_status http_serve_status(void *routes, const struct http_request *request,
                                    struct text *body)
 {
-    text_append(body, (const char *)status_page, status_page_len);
+    if (!headers_write())
+        return HTTP_UNAVAILABLE;
+    const char *rest = (const char *)html;
+    rest = element_fill(body, rest, "</style>", slice_from(style, sizeof(style)));
+    rest = element_fill(body, rest, "</script>", slice_from(script, sizeof(script)));
+    text_append(body, rest, strlen(rest));
     return HTTP_OK;
 }
 

@@ -2,12 +2,10 @@ subdir('cluster_tool')
 
 commit_source = custom_target('commit', output: 'commit.c', build_always_stale: true,
   command: [find_program('write_commit'), meson.project_source_root(), '@OUTPUT@'])
-status_page_source = custom_target('status_page', output: 'status_page.c',
-  input: ['status_page/page.html', 'status_page/page.css', 'status_page/page.js'],
-  command: [find_program('status_page/embed.py'), '@INPUT@', '@OUTPUT@'])
+libelf = dependency('libelf')
 slotwire_deps = [common_dep, autoconf_dep, net_dep, tcp_dep, guard_dep, resp_dep, keyspace_dep, types_dep, session_dep,
-  commands_dep, loading_dep, psync_dep, lcore_dep, drivers_dep, admin_dep, cluster_tool_dep, dpdk_headers, dpdk_link_dep]
-slotwire_sources = [commit_source, status_page_source] + files('main.c', 'cgroup_limits.c', 'cluster_host.c', 'standby_host.c', 'cpu_claims.c', 'crash_report.c', 'doctor.c', 'lockout.c', 'orphan_file.c', 'machine.c', 'machine_addresses.c', 'machine_announce.c', 'machine_bond.c', 'machine_capture.c', 'machine_info.c', 'machine_kernel.c', 'process.c', 'replication_host.c',
+  commands_dep, loading_dep, psync_dep, lcore_dep, drivers_dep, admin_dep, cluster_tool_dep, dpdk_headers, dpdk_link_dep, libelf]
+slotwire_sources = [commit_source] + files('main.c', 'cgroup_limits.c', 'cluster_host.c', 'standby_host.c', 'cpu_claims.c', 'crash_report.c', 'doctor.c', 'lockout.c', 'orphan_file.c', 'machine.c', 'machine_addresses.c', 'machine_announce.c', 'machine_bond.c', 'machine_capture.c', 'machine_info.c', 'machine_kernel.c', 'process.c', 'replication_host.c',
   'autoconf_report.c', 'guard_reopen.c', 'machine_autoconf.c', 'machine_shared.c',
   'reset_guard.c', 'resources.c', 'resync_progress.c', 'http_routes.c', 'http_metrics.c', 'http_status_page.c', 'stack_symbols.c', 'start_guard.c', 'supervisor.c', 'usage.c')
 slotwire = executable('slotwire', slotwire_sources, dependencies: slotwire_deps, link_args: lto_link_args, install: true)
@@ -24,7 +22,7 @@ if cmocka.found()
     suite: 'unit')
   test('main/crash_report',
     executable('crash_report_test', 'crash_report_test.c', 'crash_report.c', 'stack_symbols.c',
-      dependencies: [common_dep, cmocka], link_with: test_folder_lib),
+      dependencies: [common_dep, libelf, cmocka], link_with: test_folder_lib),
     suite: 'unit')
   test('main/resources',
     executable('resources_test', 'resources_test.c', 'cgroup_limits.c', 'cpu_claims.c', dependencies: cmocka),

@@ -1,137 +1,79 @@
 #include "stack_symbols.h"
-#include <elf.h>
+#include <dlfcn.h>
 #include <fcntl.h>
+#include <libelf.h>
 #include <link.h>
 #include <stdio.h>
 #include <string.h>
-#include <sys/mman.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
-#define OBJECTS_MAX 64
-#define LINE_SIZE 256
+constexpr size_t LINE_SIZE = 256;
 
-/* A loaded ELF object; the first one is the executable. */
-struct object {
-    const char *name;
-    uint64_t bias, start, end;
-};
-
-static struct object objects[OBJECTS_MAX];
-static int object_count;
-
-static int object_note(struct dl_phdr_info *info, size_t size, void *arg)
-{
-    struct object *o = &objects[object_count];
-    const char *slash = strrchr(info->dlpi_name, '/');
-    *o = (struct object){slash ? slash + 1 : info->dlpi_name, info->dlpi_addr, UINT64_MAX, 0};
-    for (int i = 0; i < info->dlpi_phnum; i++) {
-        const ElfW(Phdr) *part = &info->dlpi_phdr[i];
-        uint64_t start = info->dlpi_addr + part->p_vaddr, end = start + part->p_memsz;
-        if (part->p_type != PT_LOAD)
-            continue;
-        o->start = start < o->start ? start : o->start;
-        o->end = end > o->end ? end : o->end;
-    }
-    return ++object_count == OBJECTS_MAX;
-}
+/* libelf allocates, so it runs at startup. The tables point into its mapping of the executable,
+ * whose pages are read only after a crash. */
+static Elf *executable;
+static const Elf_Data *symbol_table, *symbol_names;
 
 void stack_symbols_begin(void)
 {
-    object_count = 0;
-    (void)dl_iterate_phdr(object_note, NULL);
-}
-
-/* ---- the program's symbols ---- */
-
-struct symbols {
-    const Elf64_Sym *all;
-    size_t count;
-    const char *names;
-    size_t names_size;
-};
-
-/* Finds the symbol table in the mapped executable. An upgrade may have replaced the file, so every
- * offset is validated. */
-static bool symbols_find(const uint8_t *file, size_t size, struct symbols *found)
-{
-    const Elf64_Ehdr *head = (const Elf64_Ehdr *)file;
-    if (size < sizeof(*head) || memcmp(head->e_ident, ELFMAG, SELFMAG) != 0 ||
-        head->e_shoff > size || head->e_shnum > (size - head->e_shoff) / sizeof(Elf64_Shdr))
-        return false;
-    const Elf64_Shdr *sections = (const Elf64_Shdr *)(file + head->e_shoff);
-    for (int i = 0; i < head->e_shnum; i++) {
-        const Elf64_Shdr *s = &sections[i], *text = &sections[s->sh_link];
-        if (s->sh_type != SHT_SYMTAB || s->sh_link >= head->e_shnum || s->sh_offset > size ||
-            s->sh_size > size - s->sh_offset || text->sh_offset > size ||
-            text->sh_size > size - text->sh_offset || text->sh_size == 0)
-            continue;
-        *found = (struct symbols){(const Elf64_Sym *)(file + s->sh_offset),
-                                  s->sh_size / sizeof(Elf64_Sym),
-                                  (const char *)(file + text->sh_offset), text->sh_size};
-        return found->names[found->names_size - 1] == '\0';
-    }
-    return false;
-}
-
-static struct symbols symbols_map(void)
-{
-    struct symbols found = {0};
-    struct stat st;
     int fd = open("/proc/self/exe", O_RDONLY | O_CLOEXEC);
-    if (fd < 0 || fstat(fd, &st) != 0)
-        return found;
-    size_t size = (size_t)st.st_size;
-    const uint8_t *file = mmap(NULL, size, PROT_READ, MAP_PRIVATE, fd, 0);
+    if (fd < 0)
+        return;
+    elf_version(EV_CURRENT);
+    executable = elf_begin(fd, ELF_C_READ_MMAP, nullptr);
+    for (Elf_Scn *section = nullptr; (section = elf_nextscn(executable, section));) {
+        const Elf64_Shdr *header = elf64_getshdr(section);
+        if (header && header->sh_type == SHT_SYMTAB) {
+            symbol_table = elf_getdata(section, nullptr);
+            symbol_names = elf_getdata(elf_getscn(executable, header->sh_link), nullptr);
+        }
+    }
     close(fd);
-    if (file == MAP_FAILED || !symbols_find(file, size, &found))
-        return (struct symbols){0};
-    return found; /* stays mapped: the process is about to exit */
 }
 
-static const Elf64_Sym *symbol_at(const struct symbols *s, uint64_t address)
+static const Elf64_Sym *function_at(uint64_t offset)
 {
-    const Elf64_Sym *best = NULL;
-    for (size_t i = 0; i < s->count; i++) {
-        const Elf64_Sym *one = &s->all[i];
-        if (ELF64_ST_TYPE(one->st_info) == STT_FUNC && one->st_name < s->names_size &&
-            address >= one->st_value && address - one->st_value < one->st_size)
-            best = one;
+    if (!symbol_table || !symbol_names)
+        return nullptr;
+    const Elf64_Sym *symbols = symbol_table->d_buf, *found = nullptr;
+    for (size_t i = 0; i < symbol_table->d_size / sizeof(*symbols); i++) {
+        const Elf64_Sym *s = &symbols[i];
+        if (ELF64_ST_TYPE(s->st_info) == STT_FUNC && s->st_name < symbol_names->d_size &&
+            offset >= s->st_value && offset - s->st_value < s->st_size)
+            found = s;
     }
-    return best;
+    return found;
 }
 
-/* ---- lines ---- */
-
-static const struct object *object_at(uint64_t address)
+/* Returns the length of the line, which has no newline yet. */
+static int address_print(char line[LINE_SIZE], void *pointer)
 {
-    for (int i = 0; i < object_count; i++) {
-        if (address >= objects[i].start && address < objects[i].end)
-            return &objects[i];
-    }
-    return NULL;
+    uint64_t address = (uint64_t)pointer;
+    struct dl_find_object object;
+    /* Unlike dladdr(), this is async-signal-safe. */
+    if (_dl_find_object(pointer, &object) != 0)
+        return snprintf(line, LINE_SIZE, "%#lx ?+%#lx", address, address);
+    const char *path = object.dlfo_link_map->l_name; /* empty for the executable */
+    bool is_executable = path[0] == '\0';
+    uint64_t offset = address - object.dlfo_link_map->l_addr;
+    int len = snprintf(line, LINE_SIZE, "%#lx %.80s+%#lx", address,
+                       is_executable ? "slotwire" : basename(path), offset);
+    /* A return address may be just past the end of a function whose last instruction is the
+     * call. */
+    const Elf64_Sym *function = is_executable ? function_at(offset - 1) : nullptr;
+    if (function)
+        len += snprintf(line + len, LINE_SIZE - (size_t)len, " %.100s+%#lx",
+                        (const char *)symbol_names->d_buf + function->st_name,
+                        offset - function->st_value);
+    return len;
 }
 
 void stack_symbols_write(void *const *addresses, int count,
                          void (*write)(const char *text, size_t len))
 {
-    const struct symbols symbols = symbols_map();
     for (int i = 0; i < count; i++) {
         char line[LINE_SIZE];
-        uint64_t address = (uint64_t)addresses[i];
-        const struct object *o = object_at(address);
-        uint64_t offset = address - (o ? o->bias : 0);
-        /* A return address may be just past the end of a function whose last instruction is the
-         * call. */
-        const Elf64_Sym *symbol = o == objects ? symbol_at(&symbols, offset - 1) : NULL;
-        int len = snprintf(line, sizeof(line), "%#lx %.100s+%#lx", address,
-                           !o             ? "?"
-                           : o == objects ? "slotwire"
-                                          : o->name,
-                           offset);
-        if (symbol)
-            len += snprintf(line + len, sizeof(line) - (size_t)len, " %.100s+%#lx",
-                            symbols.names + symbol->st_name, offset - symbol->st_value);
+        int len = address_print(line, addresses[i]);
         line[len] = '\n';
         write(line, (size_t)len + 1);
     }

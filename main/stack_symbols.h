@@ -4,7 +4,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* Records the load addresses of the executable and its libraries. Call it before any crash. */
+/* Finds the symbol table. Call it once, before any crash. */
 void stack_symbols_begin(void);
 /* Writes one line per address: the address, the object and the offset that addr2line accepts, and
  * for the executable the symbol, e.g. "0x55d0c2a41b3f slotwire+0x41b3f cmd_get+0x1f". */
