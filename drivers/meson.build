@@ -31,7 +31,8 @@ drivers_lib = static_library('drivers', dpdk_workarounds,
   'xdp/bpf_assembler.c', 'xdp/xdp_endpoints.c', 'xdp/xdp_features.c', 'xdp/xdp_observer.c',
   'xdp/xdp_program.c', 'xdp/xdp_socket.c',
   include_directories: inc_drivers, c_pch: dpdk_pch,
-  dependencies: [common_dep, dpdk_headers, dependency('libbpf', version: '>=1.0'), dependency('libmnl'), dependency('libxdp')])
+  dependencies: [common_dep, dpdk_headers, dependency('libbpf', version: '>=1.0'), dependency('libcap'),
+    dependency('libmnl'), dependency('libxdp')])
 
 # DPDK for executables, as a list of archives: Debian's own static list names libraries that it does not have. The
 # list is derived from the installed archives, because every DPDK release adds, renames and removes some.

@@ -87,6 +87,13 @@ void *reset_guard_pool(unsigned engine)
 
 /* ---- in the guard ---- */
 
+static void capabilities_drop(uint64_t kept)
+{
+    /* After other errors, the kernel or a seccomp filter does not let the process change them. */
+    if (!capabilities_keep(kept) && errno == ENOMEM)
+        _exit(EXIT_FAILURE);
+}
+
 /* The guard parses frames from the network, and needs no capability for the descriptors that the
  * node passes. Only root's access to a `dir` of another user is kept, for the orphan file. A guard
  * that reopens the port drops its capabilities only after that, before it reads a frame. */
@@ -94,7 +101,7 @@ static void privileges_drop(void)
 {
     char dir[PATH_MAX];
     bool writable = getcwd(dir, sizeof(dir)) != NULL && capabilities_needless_for_writing(dir);
-    (void)capabilities_keep(writable ? 0 : CAPABILITY(CAP_DAC_OVERRIDE));
+    capabilities_drop(writable ? 0 : CAPABILITY(CAP_DAC_OVERRIDE));
 }
 
 /* Detaches from the node's terminal, log, listening sockets and working directory. */
@@ -377,7 +384,7 @@ static bool port_reopen(struct response *r)
     signals_allow();
     if (!guard_reopen(&plan, &relay))
         return false;
-    (void)capabilities_keep(0);
+    capabilities_drop(0);
     r->port.fd = relay.fd;
     r->port.relay = &relay;
     r->next_ms = r->end_ms;

@@ -15,7 +15,7 @@ export PATH=$PATH:/usr/local/sbin:/usr/sbin:/sbin
 build_packages=(binutils libc6-dev make mold meson ninja-build pkg-config python3 libdpdk-dev liburcu-dev libjemalloc-dev
   libcmocka-dev libxxhash-dev libssl-dev libbsd-dev libxdp-dev libbpf-dev libelf-dev libnuma-dev
   libjansson-dev libpcap-dev libibverbs-dev zlib1g-dev libhiredis-dev liblzf-dev liblz4-dev libisal-dev liblua5.1-0-dev
-  libmnl-dev libpcre2-dev)
+  libmnl-dev libpcre2-dev libcap-dev)
 run_packages=(redis-server redis-tools iproute2 procps)
 test_packages=(curl openssl python3-scapy python3-redis python3-yaml iputils-ping dnsmasq-base e2fsprogs ethtool keepalived nftables
   tcpdump)

@@ -1,51 +1,53 @@
 #include "capabilities.h"
 #include <fcntl.h>
-#include <sys/syscall.h>
+#include <sys/capability.h>
 #include <unistd.h>
 
-struct sets {
-    struct __user_cap_header_struct header;
-    struct __user_cap_data_struct words[_LINUX_CAPABILITY_U32S_3];
-};
-
-static bool sets_read(struct sets *sets)
-{
-    *sets = (struct sets){.header.version = _LINUX_CAPABILITY_VERSION_3};
-    return syscall(SYS_capget, &sets->header, sets->words) == 0;
-}
+constexpr cap_value_t MASK_BITS = 64;
 
 uint64_t capabilities_effective(void)
 {
-    struct sets sets;
-    if (!sets_read(&sets))
+    cap_t held = cap_get_proc();
+    if (!held)
         return UINT64_MAX;
-    return (uint64_t)sets.words[1].effective << 32 | sets.words[0].effective;
+    uint64_t mask = 0;
+    for (cap_value_t number = 0; number < MASK_BITS; number++) {
+        cap_flag_value_t value;
+        if (cap_get_flag(held, number, CAP_EFFECTIVE, &value) == 0 && value == CAP_SET)
+            mask |= CAPABILITY(number);
+    }
+    cap_free(held);
+    return mask;
 }
 
 bool capabilities_needless_for_writing(const char *directory)
 {
-    struct sets held;
-    if (!sets_read(&held))
+    cap_t held = cap_get_proc();
+    if (!held)
         return false;
-    struct sets none = held;
-    none.words[0].effective = none.words[1].effective = 0;
-    bool writable = syscall(SYS_capset, &none.header, none.words) == 0 &&
+    cap_t none = cap_dup(held);
+    bool writable = cap_clear_flag(none, CAP_EFFECTIVE) == 0 && cap_set_proc(none) == 0 &&
                     faccessat(AT_FDCWD, directory, W_OK | X_OK, AT_EACCESS) == 0;
-    (void)syscall(SYS_capset, &held.header, held.words);
+    (void)cap_set_proc(held);
+    cap_free(none);
+    cap_free(held);
     return writable;
 }
 
 /* The kernel removes an ambient capability together with the permitted one. */
 bool capabilities_keep(uint64_t kept)
 {
-    struct sets sets;
-    if (!sets_read(&sets))
+    cap_t sets = cap_get_proc();
+    if (!sets)
         return false;
-    for (int i = 0; i < _LINUX_CAPABILITY_U32S_3; i++) {
-        uint32_t mask = (uint32_t)(kept >> 32 * i);
-        sets.words[i].effective &= mask;
-        sets.words[i].permitted &= mask;
-        sets.words[i].inheritable &= mask;
+    for (cap_value_t number = 0; number < MASK_BITS; number++) {
+        if (kept & CAPABILITY(number))
+            continue;
+        cap_set_flag(sets, CAP_EFFECTIVE, 1, &number, CAP_CLEAR);
+        cap_set_flag(sets, CAP_PERMITTED, 1, &number, CAP_CLEAR);
+        cap_set_flag(sets, CAP_INHERITABLE, 1, &number, CAP_CLEAR);
     }
-    return syscall(SYS_capset, &sets.header, sets.words) == 0;
+    bool dropped = cap_set_proc(sets) == 0;
+    cap_free(sets);
+    return dropped;
 }

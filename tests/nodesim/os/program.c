@@ -37,7 +37,7 @@ static const char pure[] =
 static const char ignored[] =
     "sigaction signal sigprocmask pthread_sigmask pthread_*attr_* pthread_*_destroy sem_destroy "
     "sched_setaffinity sched_getscheduler setrlimit madvise posix_fadvise chmod fchmod fchown "
-    "lchown geteuid getuid isatty prctl backtrace dl_iterate_phdr srand setmntent __cxa_atexit "
+    "lchown geteuid getuid isatty prctl backtrace cap_get_proc srand setmntent __cxa_atexit "
     "pthread_key_delete rte_mempool_free rte_eal_get_runtime_dir";
 
 struct chunk {
