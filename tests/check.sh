@@ -11,7 +11,7 @@ failed=0
 expect() {
   local what=$1 wanted="$2 ${*:3}" code=0 got
   scripts/check > output 2>&1 || code=$?
-  got="$code $(sed -nE '/: note: /!s/^([^ :]+):[0-9]+:.*/\1/p' output | sort -u | xargs)"
+  got="$code $(sed -nE '/^[^ ]*\.[ch]:.*: note: /!s/^([^ :]+):[0-9]+:.*/\1/p' output | sort -u | xargs)"
   [ "$got" != "$wanted" ] || return 0
   printf 'FAIL: %s: wanted %s, got %s\n' "$what" "$wanted" "$got"
   cat output
@@ -30,8 +30,9 @@ commit() {
 }
 
 unset SLOTWIRE_BASE SLOTWIRE_BUILD SLOTWIRE_MESON_OPTIONS PYTHONPATH
-mkdir -p common old tests/table
-cp -r "$root"/{scripts,.clang-format,.clang-tidy,.shellcheckrc,pyproject.toml,meson_options.txt} .
+mkdir -p common old scripts tests/table
+cp -r "$root"/scripts/{check,lib.sh,packages.sh,analysis,__init__.py,history.py,test_builds.py,test_plan.py} scripts
+cp "$root"/{.clang-format,.clang-tidy,.shellcheckrc,pyproject.toml,meson_options.txt} .
 cp "$root/common/check.h" common
 cp "$root/tests/table/rows.py" tests/table
 printf '/output\n/ignored.c\n/build*\n__pycache__\n' > .gitignore
@@ -125,6 +126,7 @@ unset SUDO_UID
 SLOTWIRE_BASE=$SLOTWIRE_CHECK_SINCE expect 'a given base' 1 "${defective[@]}"
 
 SLOTWIRE_CHECK_SINCE=0000000000000000000000000000000000000000
+rm -r scripts/{analysis,*.py} tests/table # mypy would take seconds for these
 printf 'if true; then\n' > old/broken.sh
 expect 'no history' 1 old/broken.sh
 grep -q 'without the git history' output || { echo "FAIL: the missing history is not reported"; failed=1; }

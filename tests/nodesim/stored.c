@@ -295,7 +295,6 @@ static const char *worst_read(struct view v, reader *read, unsigned tag, struct 
         list->len = same;
     }
     list->len = damage == NULL ? list->len - list->len % DIGITS : 0;
-    // cppcheck-suppress returnDanglingLifetime ; a reader returns a static text
     return damage;
 }
 

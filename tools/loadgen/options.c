@@ -439,7 +439,6 @@ static struct slice password_get(struct loadgen_options *o, const struct texts *
 {
     if (t->pass_file != NULL && !t->askpass)
         return password_from_file(t->pass_file, o->password);
-    /* cppcheck-suppress getpassCalled */
     const char *password = t->askpass ? getpass("Password: ") : getenv("SLOTWIRE_PASSWORD");
     if (password == NULL)
         password = getenv("REDISCLI_AUTH");

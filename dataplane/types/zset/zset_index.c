@@ -91,7 +91,6 @@ static bool table_new(struct zset_index *x, struct zset_part *p, size_t room)
         return false;
     *p = (struct zset_part){block, 0, (uint32_t)(bytes / sizeof(gap) - 1)};
     x->mem_bytes += bytes;
-    // cppcheck-suppress memleak ; *p owns the block
     return true;
 }
 

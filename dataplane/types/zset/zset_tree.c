@@ -129,7 +129,6 @@ static void child_remove(struct zset_tree *t, struct zset_inner *inner, unsigned
 {
     struct zset_inner *parent = inner->node.parent;
     if (at > 0)
-        // cppcheck-suppress arrayIndexOutOfBoundsCond ; at is the position of a child
         inner->counts[at - 1] += inner->counts[at];
     children_move(inner, at, inner, at + 1);
     if (inner->node.count > 0) {
@@ -453,7 +452,6 @@ static hot_inline bool member_insert(struct zset_tree *t, struct zset_place p, s
     if (outside.data)
         t->node_bytes += mem_class_bytes(member.len);
     zset_index_add(&t->index, (struct zset_slot){hash, number});
-    // cppcheck-suppress memleak ; the leaf has a copy of the pointer
     return true;
 }
 
