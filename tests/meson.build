@@ -90,6 +90,7 @@ endif
 # Checks of the source text, which need no build.
 test('allocations', find_program('allocations.py'), suite: 'unit')
 test('test_plan', find_program('plan_test.py'), suite: 'unit')
+test('test_cases', find_program('lib/cases_test.py'), suite: 'unit')
 test('layers', find_program('layers.py'), suite: 'unit')
 test('release_version', find_program('release_version.py'), suite: 'unit')
 test('missing_packages', find_program('missing_packages.sh'), suite: 'unit')

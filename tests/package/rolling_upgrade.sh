@@ -17,6 +17,8 @@ fi
 case $shape in
   arbiter) nodes=3 && export SLOTWIRE_EXTRA_3='cluster-arbiter yes;sync-replication no;appendonly no' ;;
   standby | sites) nodes=4 ;;
+  shards) ;;
+  *) die "no shape is named $shape" ;;
 esac
 SLOTWIRE_BINARY=$old SLOTWIRE_EXTRA="appendonly yes;cluster-node-timeout 15000${2:+;$2}" exec "$root/tests/lib/with_lab" \
   $nodes cluster python3 "$root/tests/package/rolling_upgrade.py" "$old" "$node_binary" "$shape"

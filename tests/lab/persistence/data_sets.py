@@ -7,9 +7,9 @@ import os
 import re
 import shutil
 import subprocess
-import sys
 
 from tests.lib.aof_node import FOLDER, NODE, connect, lab, restart, rewrite, rewritten
+from tests.lib.cases import selected
 from tests.lib.cluster import Failed, expect
 from tests.lib.resp import encode
 
@@ -209,7 +209,6 @@ def released():
 
 
 SCENARIOS = [one_file, misnamed, upgraded, newer, long_strings, restored, unread, released]
-for scenario in SCENARIOS:
-    if len(sys.argv) == 1 or scenario.__name__ in sys.argv[1:]:
-        scenario()
-        print("ok   %s" % scenario.__name__, flush=True)
+for scenario in selected(SCENARIOS):
+    scenario()
+    print("ok   %s" % scenario.__name__, flush=True)
