@@ -9,6 +9,9 @@
 void os_point(void);
 void os_cpu_relax(void);
 uint64_t os_cpu_counter(void);
+/* Between two stages of an lcore's loop, which may stall there. */
+void os_stage(void);
+#define LCORE_STAGE() os_stage()
 
 /* Every lock, mail and publication has an ordered atomic access. */
 #define memory_order_acquire (os_point(), memory_order_acquire)

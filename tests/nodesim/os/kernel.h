@@ -50,6 +50,8 @@ struct thread {
     uint64_t work_ns;        /* done, but not yet added to the time */
     uint64_t rcu_phase;      /* the last that it has seen; 0: offline */
     uint64_t stalls_paid_ns; /* when it will have run for as long as it was stalled */
+    uint64_t stage_stall_ns; /* process_stall_at_stage(); 0: none is due */
+    unsigned stages_left;    /* until that stall */
     bool ended;
     char name[16];
     char locals[THREAD_LOCALS_MAX];

@@ -111,6 +111,9 @@ int process_status(const struct process *p);
 void process_kill(struct process *p);
 void process_terminate(struct process *p); /* SIGTERM */
 void process_pause(struct process *p, uint64_t ns);
+/* Stalls each lcore once, when it has passed that many boundaries between the stages of its loop.
+ */
+void process_stall_at_stage(struct process *p, unsigned stages, uint64_t ns);
 void process_resume(struct process *p);
 /* Kills the host's processes without a packet to their peers, and loses unsynced writes. The host
  * stays off until the scenario clears `off`. */

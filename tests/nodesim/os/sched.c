@@ -245,6 +245,24 @@ void os_point(void)
     work(POINT_NS, __builtin_return_address(0));
 }
 
+void os_stage(void)
+{
+    uint64_t ns = current->stage_stall_ns;
+    if (ns > 0 && current->stages_left-- == 0) {
+        current->stage_stall_ns = 0;
+        sleep_ns(ns);
+    }
+    work(POINT_NS, __builtin_return_address(0));
+}
+
+void process_stall_at_stage(struct process *p, unsigned stages, uint64_t ns)
+{
+    for (struct thread *t = p->threads; t != NULL; t = t->next) {
+        t->stages_left = stages;
+        t->stage_stall_ns = ns;
+    }
+}
+
 void system_call(void)
 {
     work(SYSTEM_CALL_NS, NULL);
