@@ -24,6 +24,11 @@ def has_fractional_key_count(command):
     return command[0].upper().startswith((b"ZUNION", b"ZINTER", b"ZDIFF")) and b"1.5" in command[1:3]
 
 
+def has_move_option(command):
+    """Redis rejects that by its arity. The node has Valkey's REPLACE, so it checks the key before the option."""
+    return command[0].upper() == b"MOVE" and len(command) > 3
+
+
 class Commands(generate.Generator):
     """Leaves out the documented differences that show where a cluster or an ACL user checks a command's keys."""
 
@@ -39,7 +44,7 @@ class Commands(generate.Generator):
 
     def command(self):
         command = super().command()
-        while self.checks_keys and (self.hides_keys(command) or has_fractional_key_count(command)):
+        while self.checks_keys and (self.hides_keys(command) or has_fractional_key_count(command) or has_move_option(command)):
             command = super().command()
         if self.compared_in_cluster and omits_command(command, "cluster_command"):
             return self.command()

@@ -324,8 +324,6 @@ def test_unquoted_scalars(default):
                 "repl-spill-limit 1000000000000000", "bf-error-rate 0.001", "latency-tracking-info-percentiles 50 99.9"}
     expect("the missing lines", expected - {*release.files["directives.conf"].splitlines()}, set())
     release.test_config()
-    # The node names the upgrade step only for this spelling, which YAML turns into 7.
-    expect("the removed level", "redis-compatibility 7.0" in render("redis-compatibility: 7.0").stdout, True)
 
     table = (ROOT / "docs/reference/directives.md").read_text()
     reserved = re.search(r"\$reserved := list (.*?)}}", (CHART / "templates/_directives.tpl").read_text(), re.S)[1]
