@@ -146,8 +146,8 @@ def grows_only(command):
     return words[0] == b"BITFIELD" and b"FAIL" in words
 
 
-def from_client(command):
-    """Redis takes "MINID = id LIMIT n" from its primary only, and ignores the limit."""
+def without_limit(command):
+    """Redis propagates "MINID = id LIMIT n", which only its replicas accept. The node omits the limit."""
     if command[0].upper() in (b"XADD", b"XTRIM") and b"=" in command[:6]:
         at = command.index(b"=") + 2
         if command[at:at + 1] and command[at].upper() == b"LIMIT":
@@ -226,6 +226,12 @@ def replaces_numeric_sort(ours, theirs):
                and any(o[0] == b"DEL" and o[1] in c for o in ours) for c in theirs)
 
 
+def replaces_rounded_store(ours, theirs):
+    """A store that depends on rounding or on ties is propagated as its result, which the replay checks."""
+    stores = (b"ZUNIONSTORE", b"ZINTERSTORE", b"GEOSEARCHSTORE", b"GEORADIUS", b"GEORADIUSBYMEMBER")
+    return any(c[0].upper() in stores and c not in ours and any(o[0] == b"DEL" and o[1] in c for o in ours) for c in theirs)
+
+
 class Comparison:
     def __init__(self, tool, folder):
         self.first, self.second = Stock(folder, "first"), Stock(folder, "second")
@@ -245,8 +251,8 @@ class Comparison:
         _, logged = self.ours.call(commands)
         ours = parsed(logged)
         if ours:
-            self.second_client.pipeline(generate_sort.with_clear_errno([from_client(c) for c in ours]))
-        without = [c for c in theirs if c != [b"SELECT", b"0"]]
+            self.second_client.pipeline(generate_sort.with_clear_errno(ours))
+        without = [without_limit(c) for c in theirs if c != [b"SELECT", b"0"]]
         ours = [c for c in ours if c != [b"SELECT", b"0"]]
         # Redis keeps for itself what PFADD changed before it found the HyperLogLog to be corrupt; we do not.
         return ours, without, "INVALIDOBJ" in repr(replies)
@@ -258,6 +264,7 @@ class Comparison:
         if oracle.differs("effects:PXAT"):
             theirs = [with_only_pxat(command) for command in theirs]
         broken |= bool(ours) and any(map(has_unportable_number, theirs)) or replaces_numeric_sort(ours, theirs)
+        broken |= replaces_rounded_store(ours, theirs)
         if broken or any(same(with_member_ranges(kept, theirs), theirs) for kept in (ours, without_growth(ours, theirs))):
             return
         self.differences += 1

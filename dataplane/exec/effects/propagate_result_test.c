@@ -110,7 +110,7 @@ static void test_move_replace(void **state)
     run("SET k old");
     AS("MOVE k 1 REPLACE", "MOVE k 1");
     run("RPUSH k new\r\nPEXPIREAT k 99999999999999");
-    AS("MOVE k 1 REPLACE", "MULTI\nSELECT 1\nDEL k\nSELECT 0\nMOVE k 1\nEXEC");
+    AS("MOVE k 1 REPLACE", "SELECT 1\nMULTI\nDEL k\nSELECT 0\nMOVE k 1\nEXEC");
     SAYS("MOVE k 1 REPLACE", ":0\r\n");
     SAYS("MOVE k 1 KEEP", "-ERR wrong number of arguments for 'move' command\r\n");
     SAYS("SELECT 1\r\nTYPE k\r\nPEXPIRETIME k", OK "+list\r\n:99999999999999\r\n");
