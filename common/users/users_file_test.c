@@ -136,7 +136,7 @@ static void test_words(void **state)
     assert_null(strstr(words, "default")); /* omitted: it has its initial rules */
     free(words);
     words = users_print_words(users_get(), slice_str("secret"));
-    assert_non_null(strstr(words, "default\non\nnopass\n~*\n&*\n+@all\n\n"));
+    assert_non_null(strstr(words, "default\non\nnopass\nsanitize-payload\n~*\n&*\n+@all\n\n"));
     free(words);
 }
 

@@ -101,13 +101,18 @@ static void errors_match_redis(void **state)
          "-ERR invalid expire time in 'hpexpireat' command\r\n");
     SAYS("hexpire h 9223372036854775807 FIELDS 1 a",
          "-ERR invalid expire time in 'hexpire' command\r\n");
-    SAYS("hexpire h 1 ZZ FIELDS 1 a", "-ERR unknown argument: ZZ\r\n");
+    SAYS("hexpire h 1 ZZ FIELDS 1 a",
+         "-ERR Mandatory argument FIELDS is missing or not at the right position\r\n");
     SAYS("hexpire none 1 XX GT FIELDS 1 a", "*1\r\n:-2\r\n");
-    SAYS("hexpire h 1 NX XX FIELDS 1 a", "-ERR Multiple condition flags specified\r\n");
+    SAYS("hexpire h 1 NX XX FIELDS 1 a",
+         "-ERR Mandatory argument FIELDS is missing or not at the right position\r\n");
     SAYS("hexpire h 1 FIELDS 0 a", "-ERR Parameter `numFields` should be greater than 0\r\n");
-    SAYS("hexpire h 1 FIELDS 2 a", "-ERR wrong number of arguments\r\n");
-    SAYS("hexpire h 1 FIELDS 1 a FIELDS 1 a", "-ERR FIELDS keyword specified multiple times\r\n");
-    SAYS("hexpire h 1 nx nx nx", "-ERR missing FIELDS argument\r\n");
+    SAYS("hexpire h 1 FIELDS 2 a",
+         "-ERR The `numfields` parameter must match the number of arguments\r\n");
+    SAYS("hexpire h 1 FIELDS 1 a FIELDS 1 a",
+         "-ERR The `numfields` parameter must match the number of arguments\r\n");
+    SAYS("hexpire h 1 nx nx nx",
+         "-ERR Mandatory argument FIELDS is missing or not at the right position\r\n");
     SAYS("httl h FIELD 1 a",
          "-ERR Mandatory argument FIELDS is missing or not at the right position\r\n");
     SAYS("hpersist h FIELDS 0 a", "-ERR Number of fields must be a positive integer\r\n");

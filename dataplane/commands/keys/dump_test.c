@@ -130,10 +130,10 @@ static const struct {
      "00c3091e016161e011000161610a0045737cbb2b647bbb", "embstr"},
     {"l", "RPUSH l a 1 300 \"hello world\"\r\n",
      "1201021c1c00000004008161020101c12c028b68656c6c6f20776f726c640cff0a009922f9646c632180",
-     "quicklist"},
+     "listpack"},
     {"is", "SADD is 1 2 300000\r\n",
      "0b1404000000030000000100000002000000e09304000a00742f3348486c6a39", "intset"},
-    {"ht", "SADD ht member\r\n", "0201066d656d6265720a00782717cf5e5d03c4", "hashtable"},
+    {"ht", "SADD ht member\r\n", "0201066d656d6265720a00782717cf5e5d03c4", "listpack"},
     {"h", "HSET h f v n 7\r\n", "1012120000000400816602817602816e020701ff0a00b82adea8407ffaa8",
      "listpack"},
 };

@@ -149,7 +149,7 @@ static void large_elements_keep_their_place(void **state)
     memset(want + 8, 'x', 20000);
     memcpy(want + 20008, "\r\n", 3);
     SAYS("lindex l 1", want);
-    SAYS("object encoding l", "$8\r\nlistpack\r\n");
+    SAYS("object encoding l", "$9\r\nquicklist\r\n");
     SAYS("lset l 1 m", "+OK\r\n");
     SAYS("lrange l 0 -1", LIST3("a", "m", "b"));
     memcpy(command, "lset l 2  ", 10);

@@ -187,7 +187,7 @@ static void test_shutdown_saves(void **state)
 static void test_info_sections(void **state)
 {
     const char *all = ask("INFO\r\n");
-    assert_non_null(strstr(all, "# Server\r\nredis_version:7.0."));
+    assert_non_null(strstr(all, "# Server\r\nredis_version:7.4.7\r\n"));
     assert_non_null(strstr(all, "\r\n\r\n# Clients\r\nconnected_clients:1\r\n"));
     assert_null(strstr(all, "# Commandstats"));
     assert_non_null(strstr(all, "\r\n# Slotwire\r\nlcores:2\r\n"));

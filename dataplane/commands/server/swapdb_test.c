@@ -246,7 +246,7 @@ static void an_undeclared_key_is_claimed_again(void **state)
     swap_is_about_to_run();
     push(reads, "DEBUG OBJECT k\r\n");
     test_lcore_run(node, 1);
-    assert_waits_for_claim("encoding:quicklist");
+    assert_waits_for_claim("encoding:listpack");
 }
 
 int main(void)

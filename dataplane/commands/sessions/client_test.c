@@ -73,7 +73,7 @@ static void a_password_is_asked_for(void **state)
     TEST_SAYS(
         c, "HELLO 3\r\n",
         "-NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO "
-        "AUTH <user> <pass> option can be used to authenticate the client and select the "
+        "<proto> AUTH <user> <pass> option can be used to authenticate the client and select the "
         "RESP protocol version at the same time\r\n");
     TEST_SAYS(
         c, "HELLO 3 SETNAME \"a b\" AUTH default secret\r\nPING\r\n",

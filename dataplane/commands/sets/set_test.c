@@ -130,7 +130,7 @@ static void encodings_change_at_the_configured_limit(void **state)
     SAYS("sadd z1 x\r\nsadd z2 3\r\nsadd z3 4\r\nsadd z4 5\r\nsadd z5 6 7",
          ":1\r\n:1\r\n:1\r\n:1\r\n:2\r\n");
     SAYS("sdiffstore v big z1 z2 z3 z4 z5", ":2\r\n");
-    SAYS("object encoding v", HASHTABLE);
+    SAYS("object encoding v", LISTPACK);
 }
 
 static void random_members_are_distinct_or_repeated(void **state)
@@ -170,7 +170,7 @@ static void popping_most_keeps_the_rest(void **state)
     assert_memory_equal(test_replies(client, &len), "*890\r\n$", 7);
     SAYS("scard s", ":10\r\n");
     SAYS("ttl s", ":100\r\n");
-    SAYS("object encoding s", INTSET);
+    SAYS("object encoding s", LISTPACK);
     test_send(client, "srandmember s -50\r\n", 19);
     assert_memory_equal(test_replies(client, &len), "*50\r\n$", 6);
 }

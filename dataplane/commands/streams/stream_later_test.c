@@ -82,7 +82,7 @@ static void test_idempotent_ids_expire(void **state)
     add_once(7);
     assert_int_equal(stream_field("iids-duplicates"), 1);
     assert_int_equal(stream_field("pids-tracked"), 1000);
-    assert_null(strstr(ask("INFO keyspace\r\n"), "subexpiry"));
+    assert_non_null(strstr(ask("INFO keyspace\r\n"), "subexpiry=0"));
     SAYS("OBJECT ENCODING s", "$6\r\nstream\r\n");
     SAYS("WATCH s", OK);
     wait_ms(5000);

@@ -144,7 +144,10 @@ static void entries_are_deleted(void **state)
     SAYS("xdel s 1-1 2-5", ":2\r\n");
     SAYS("xlen s", ":0\r\n");
     SAYS("xadd s 2-5 f v", SMALL_ID);
-    SAYS("xsetid s 1-0 entriesadded 10 maxdeletedid 1-0", OK);
+    SAYS("xsetid s 1-0",
+         "-ERR The ID specified in XSETID is smaller than current max_deleted_entry_id\r\n");
+    SAYS("xsetid s 2-5 entriesadded 10 maxdeletedid 1-0", OK);
+    SAYS("xsetid s 1-0", OK);
     SAYS("xadd s 1-1 f v", B(3, "1-1"));
     SAYS("xsetid s 1-0", "-ERR The ID specified in XSETID is smaller than the target stream top "
                          "item\r\n");
@@ -226,8 +229,8 @@ static void groups_know_how_far_they_are(void **state)
     SAYS("xinfo groups s", GROUP(":1\r\n", NIL));
     SAYS("xgroup setid s g 2-0 entriesread -2",
          "-ERR value for ENTRIESREAD must be positive or -1\r\n");
-    SAYS("xinfo consumers s g",
-         "*1\r\n*6\r\n" B(4, "name") ONE("a") B(7, "pending") ":0\r\n" B(4, "idle") ":0\r\n");
+    SAYS("xinfo consumers s g", "*1\r\n*8\r\n" B(4, "name") ONE("a") B(7, "pending") ":0\r\n" B(
+                                    4, "idle") ":0\r\n" B(8, "inactive") ":-1\r\n");
     /* What was deleted before the first entry that is left does not matter. */
     SAYS("del s", ":1\r\n");
     SAYS("xadd s 5-0 f v", B(3, "5-0"));

@@ -91,7 +91,7 @@ static void results_are_stored(void **state)
     SAYS("ttl d", ":-1\r\n");
     SAYS("zscore d Palermo", "$16\r\n3479099956230698\r\n");
     SAYS("geosearchstore d s fromlonlat 15 37 byradius 200 km storedist count 1", ":1\r\n");
-    SAYS("zrange d 0 -1 withscores", "*2\r\n" CATANIA "$18\r\n56.441257870158204\r\n");
+    SAYS("zrange d 0 -1 withscores", "*2\r\n" CATANIA "$16\r\n56.4412578701582\r\n");
     SAYS("object encoding d", "$8\r\nlistpack\r\n");
     SAYS("geosearchstore d s fromlonlat -90 -40 byradius 200 km", ":0\r\n");
     SAYS("exists d", ":0\r\n");

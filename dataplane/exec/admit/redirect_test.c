@@ -329,9 +329,10 @@ static void test_old_copies_are_not_read(void **state)
 static void test_unbalanced_streams(void **state)
 {
     struct fixture *f = *state;
-    TEST_SAYS(f->client, "XREADGROUP GROUP g c STREAMS a b 0 0 0\r\n",
-              "-ERR Unbalanced 'xread' list of streams: for each stream key an ID or '$' must be "
-              "specified.\r\n");
+    TEST_SAYS(
+        f->client, "XREADGROUP GROUP g c STREAMS a b 0 0 0\r\n",
+        "-ERR Unbalanced 'xreadgroup' list of streams: for each stream key an ID or '>' must be "
+        "specified.\r\n");
 }
 
 static void test_sharded_channels(void **state)

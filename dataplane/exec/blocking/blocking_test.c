@@ -94,14 +94,14 @@ static void test_several_keys(void **state)
     expect(f->c[0], "");
 }
 
-static void test_first_ready_in_exec(void **state)
+static void test_first_named_key_after_exec(void **state)
 {
     struct fixture *f = *state;
     TEST_SAYS(f->c[0], "BLPOP a b 0\r\n", "");
     TEST_SAYS(f->writer, "MULTI\r\nRPUSH b 1\r\nLLEN b\r\nRPUSH a 2\r\nEXEC\r\n",
               "+OK\r\n+QUEUED\r\n+QUEUED\r\n+QUEUED\r\n*3\r\n:1\r\n:1\r\n:1\r\n");
-    expect(f->c[0], "*2\r\n$1\r\nb\r\n$1\r\n1\r\n");
-    TEST_SAYS(f->writer, "LLEN a\r\nLLEN b\r\n", ":1\r\n:0\r\n");
+    expect(f->c[0], "*2\r\n$1\r\na\r\n$1\r\n2\r\n");
+    TEST_SAYS(f->writer, "LLEN a\r\nLLEN b\r\n", ":0\r\n:1\r\n");
 }
 
 /* The writer's lcore goes on while the others, whose clients wait, are late. */
@@ -506,7 +506,7 @@ static void test_who_came_first_to_the_next_key(void **state)
     struct fixture *f = *state;
     TEST_SAYS(f->c[0], "BRPOP z x 0\r\n", "");
     TEST_SAYS(f->c[1], "BRPOPLPUSH c z 0\r\n", "");
-    TEST_SAYS(f->c[2], "BLPOP z c 0\r\n", "");
+    TEST_SAYS(f->c[2], "BLPOP c z 0\r\n", "");
     TEST_SAYS(f->c[3], "BRPOP z 0\r\n", "");
     TEST_SAYS(f->writer, "RPUSH c 1 2 3\r\n", ":3\r\n");
     expect(f->c[0], "*2\r\n$1\r\nz\r\n$1\r\n3\r\n");
@@ -849,7 +849,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_served_by_push, setup, teardown),
         cmocka_unit_test_setup_teardown(test_order_of_arrival, setup, teardown),
         cmocka_unit_test_setup_teardown(test_several_keys, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_first_ready_in_exec, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_first_named_key_after_exec, setup, teardown),
         cmocka_unit_test_setup_teardown(test_handed_over_behind_another, setup, teardown),
         cmocka_unit_test_setup_teardown(test_handed_over_at_once, setup, teardown),
         cmocka_unit_test_setup_teardown(test_overtaken_by_flushall, setup, teardown),
