@@ -175,6 +175,7 @@ static void settle(void)
     holds(view()->role == (leads ? REPL_ROLE_PRIMARY : REPL_ROLE_REPLICA),
           "the role that is shown");
     holds(leads == !w.live, "there is a link");
+    holds(!leads || b.probe == nullptr, "a primary probes no lag");
     holds(leads || (view()->link == REPL_LINK_CONNECTED && view()->synced), "the link is up");
     holds(leads || strcmp(view()->primary_host, w.wanted) == 0, "the primary is the right one");
 }

@@ -23,6 +23,7 @@ static struct bench {
     struct mailbox *lcores[1];
     struct links *links;
     struct link *link;            /* opened last */
+    struct link *probe;           /* of the lag; it is not counted, and never connects */
     struct primary_link *primary; /* handed over last */
     unsigned opened, closed;      /* the control thread's links */
     unsigned ends, answered;
@@ -79,7 +80,13 @@ static inline void host_take(void *link, void *worker, struct stream *stream, st
 
 static inline void lcore_mail(struct link *link, struct link_mail *mail, void *worker)
 {
-    if (mail == &link->open) {
+    bool is_up = repl_view_get(b.shared)->link == REPL_LINK_CONNECTED;
+    if (mail == &link->open && is_up && b.probe == nullptr) {
+        b.probe = link;
+    } else if (mail == &link->end && link == b.probe) {
+        b.probe = nullptr;
+        link_mail_post_control(&link->released);
+    } else if (mail == &link->open) {
         b.link = link;
         b.opened++;
     } else if (mail == &link->end) {
