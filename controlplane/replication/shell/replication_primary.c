@@ -202,13 +202,21 @@ static void places_tell(struct repl_shell *s)
     atomic_store_explicit(&s->host.shared->places, places, memory_order_release);
 }
 
-/* Older links with the new replica's address do not count as copies until their next ACK. They are
- * not closed, because NAT can give different replicas the same address. */
-static void older_links_doubt(struct repl_shell *s, const struct repl_replica_info *info)
+/* A cluster node keeps its ID when it restarts at another address. */
+static bool may_be_same_replica(const struct replica_seat *a, const struct replica_seat *b)
 {
-    for (uint32_t place = 0; info->port != 0 && place < REPL_REPLICAS_MAX; place++) {
-        const struct replica_seat *older = s->seats[place];
-        if (older && older->card.port == info->port && strcmp(older->card.host, info->host) == 0)
+    if (a->node_id[0] != '\0' && strcmp(a->node_id, b->node_id) == 0)
+        return true;
+    return a->card.port != 0 && a->card.port == b->card.port &&
+           strcmp(a->card.host, b->card.host) == 0;
+}
+
+/* Older links that may be the new replica's do not count as copies until their next ACK. They are
+ * not closed, because NAT can give different replicas the same address. */
+static void older_links_doubt(struct repl_shell *s, const struct replica_seat *seat)
+{
+    for (uint32_t place = 0; place < REPL_REPLICAS_MAX; place++) {
+        if (s->seats[place] != nullptr && may_be_same_replica(seat, s->seats[place]))
             atomic_store(&s->host.shared->replicas[place].doubted, true);
     }
 }
@@ -218,7 +226,7 @@ static void place_take(struct repl_shell *s, struct replica_seat *seat)
     struct repl_replica *r = &s->host.shared->replicas[seat->place];
     struct repl_replica_info *card = must_malloc(sizeof(*card));
     *card = seat->card;
-    older_links_doubt(s, card);
+    older_links_doubt(s, seat);
     s->seats[seat->place] = seat;
     atomic_store_explicit(&r->doubted, false, memory_order_relaxed);
     atomic_store_explicit(&r->state, REPL_REPLICA_WAITING, memory_order_relaxed);

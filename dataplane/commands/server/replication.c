@@ -169,7 +169,9 @@ static enum conf conf_one(struct call *c, struct replica_link *link, struct slic
         set_capability(c, link, value);
     else if (slice_equal_word(name, "version"))
         set_version(link, value);
-    else if (!slice_equal_word(name, "set-cluster-node-id")) { /* only Valkey needs the ID */
+    else if (slice_equal_word(name, "set-cluster-node-id"))
+        word_copy(link->node_id, value.len == REPL_ID_SIZE ? value : slice_str(""));
+    else {
         reply_errorf(c->reply, "ERR Unrecognized REPLCONF option: %.*s",
                      (int)(name.len < 128 ? name.len : 128), (const char *)name.data);
         return CONF_REFUSED;

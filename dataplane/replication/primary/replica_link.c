@@ -524,6 +524,7 @@ static void card_fill(const struct replica_link *link, struct replica_seat *seat
     repl_host_note(&s->worker->node->repl, host);
     snprintf(card->host, sizeof(card->host), "%s", link->host[0] ? link->host : host);
     card->port = link->port;
+    memcpy(seat->node_id, link->node_id, sizeof(seat->node_id));
     card->client_id = s->id;
     card->rdb_channel = link->rdb_channel;
     snprintf(seat->peer, sizeof(seat->peer), "%s", host);

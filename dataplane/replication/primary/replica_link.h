@@ -50,6 +50,7 @@ struct replica_link {
     /* What it has said of itself. */
     char host[REPL_HOST_SIZE]; /* "": where it connects from */
     uint16_t port;
+    char node_id[REPL_ID_SIZE + 1]; /* set-cluster-node-id; "": none */
     bool eof, psync2;  /* capa */
     bool field_ttl;    /* the same: it knows fields of hashes that expire */
     bool json_bloom;   /* the same: it has the types of module_keys.h */

@@ -5,9 +5,9 @@ import tempfile
 import threading
 import time
 
-from tests.lib.cluster import STOCK_IP, Ours, Stock, await_link, expect, ok, within
-from tests.lib.resp import Error
-from tests.lib.sites import boot, run_cases
+from tests.lib.cluster import STOCK_IP, Stock, await_link, expect, ok, within
+from tests.lib.resp import Client, Error
+from tests.lib.sites import NODES, boot, run_cases
 from tests.lib.stock import info
 
 NO_DELAY = "repl-diskless-sync-delay 0"
@@ -52,7 +52,7 @@ def shut_down(*sockets):
 
 
 def started(count, *directives):
-    nodes = [Ours(number) for number in range(1, count + 1)]
+    nodes = NODES[:count]
     for node in nodes:
         boot(node, NO_DELAY, *directives)
     return nodes
@@ -135,6 +135,23 @@ def half_open_links():
         expect("a write", primary.call("SET", "key", 2).split()[0], b"NOREPLICAS")
 
 
+def new_address():
+    """The test plays a cluster node that returns at another address, while its former connection stays open."""
+    primary, replica = started(2)
+    follow(replica, primary)
+    ok(primary, "SET", "key", 1)
+    fields, links = info(primary), []
+    for node_id, address, copies in ("a", "10.0.0.1", 2), ("a", "10.0.0.2", 2), ("b", "10.0.0.3", 3):
+        link = Client(primary.host, primary.port)
+        links.append(link)
+        ok(link, "REPLCONF", "listening-port", 6379, "ip-address", address, "set-cluster-node-id", node_id * 40)
+        reply = link.call("PSYNC", fields["master_replid"], int(fields["master_repl_offset"]) + 1)
+        expect("PSYNC", reply, b"CONTINUE")
+        link.send("REPLCONF", "ACK", fields["master_repl_offset"])
+        expect("WAIT", primary.call("WAIT", copies, 0), copies)
+        expect("WAIT for one more", primary.call("WAIT", copies + 1, 300), copies)
+
+
 def other_server():
     """Redis or Valkey is the primary, and then the middle of a chain, where it cannot tell the age of its data."""
     replica, root = started(2)
@@ -156,4 +173,4 @@ def other_server():
             server.kill()
 
 
-run_cases(slow_link, slow_link_above_a_chain, restricted_user, half_open_links, other_server)
+run_cases(slow_link, slow_link_above_a_chain, restricted_user, half_open_links, new_address, other_server)
