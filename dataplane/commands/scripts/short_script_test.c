@@ -135,13 +135,12 @@ static void test_each_run_gives_the_same(void **state)
     }
 }
 
-/* Lua passes "-0", which Redis 7.0 rejects too. */
-static void test_negative_zero_is_no_integer(void **state)
+/* Redis 7.4 passes -0 as "0". */
+static void test_negative_zero_is_an_integer(void **state)
 {
     struct fixture *f = *state;
     for (int i = 0; i < 3; i++)
-        assert_non_null(strstr(request(f, "EVAL \"" NEGATE "\" 1 k 0\r\n"),
-                               "-ERR value is not an integer or out of range"));
+        assert_string_equal(request(f, "EVAL \"" NEGATE "\" 1 k 0\r\n"), ":0\r\n");
 }
 
 static void test_arguments_do_not_reach_the_next_script(void **state)
@@ -155,7 +154,7 @@ static void test_arguments_do_not_reach_the_next_script(void **state)
     }
 }
 
-/* The script returns the first number that a command does not receive as "%.17g". */
+/* The script returns the first number that a command does not receive with its exact value. */
 static void test_numbers_are_passed_with_full_precision(void **state)
 {
     struct fixture *f = *state;
@@ -166,7 +165,7 @@ static void test_numbers_are_passed_with_full_precision(void **state)
         "for i = 0, 65 do for d = -1, 1 do numbers[#numbers + 1] = 2 ^ i + d end end "
         "for _, n in ipairs(numbers) do for _, m in ipairs({n, -n}) do "
         "local text = string.format('%.17g', m) "
-        "if redis.call('echo', m) ~= text then return text end end end "
+        "if m == m and tonumber(redis.call('echo', m)) ~= m then return text end end end "
         "return #numbers\" 0\r\n",
         ":209\r\n");
 }
@@ -190,7 +189,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_each_run_gives_the_same, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_negative_zero_is_no_integer, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_negative_zero_is_an_integer, setup, teardown),
         cmocka_unit_test_setup_teardown(test_arguments_do_not_reach_the_next_script, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(test_numbers_are_passed_with_full_precision, setup,
