@@ -8,6 +8,7 @@
 #include <string.h>
 #include <cmocka.h>
 #include "barrier.h"
+#include "script_memo.h"
 #include "test_log.h"
 
 void *__real_malloc(size_t size);
@@ -47,6 +48,7 @@ static int setup(void **state)
 {
     node = test_node_new(2);
     written = test_log_new(node);
+    script_memo_install(test_worker(node, 0));
     client = test_connect(node, 0);
     other = test_connect(node, 1);
     return 0;
@@ -113,9 +115,9 @@ static void script_begin(void)
     static unsigned version;
     char text[512];
     snprintf(text, sizeof(text),
-             "FUNCTION LOAD REPLACE \"#!lua name=lib\\n-- %u\\nlocal again "
+             "FUNCTION LOAD REPLACE \"#!lua name=lib\\n-- %u\\n"
              "redis.register_function('f', function(keys, args) "
-             "if #args == 0 or again then return 1 end again = true "
+             "if memo(#args > 0) or #args == 0 then return 1 end "
              "for _ = 1, 20000 do end redis.call('LTRIM', keys[1], 1, 0) "
              "redis.call('EXISTS', 'undeclared') end)\"\r\nFCALL f 1 k\r\n",
              version++);

@@ -1,4 +1,5 @@
 #include "collector.h"
+#include "script_guard.h"
 #include "script_pace.h"
 
 /* Lua's default. */
@@ -35,6 +36,7 @@ static void push_weak_table(lua_State *L)
         return;
     lua_pop(L, 1);
     lua_newtable(L);
+    script_guard_mark(lua_topointer(L, -1)); /* no script can see its changes */
     lua_createtable(L, 0, 1);
     lua_pushliteral(L, "v");
     lua_setfield(L, -2, "__mode");

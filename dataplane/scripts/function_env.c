@@ -113,6 +113,7 @@ static void make(lua_State *L)
     lua_pushcclosure(L, look_up, 2);
     lua_setfield(L, -2, "__index");
     lua_pop(L, 1);
+    script_state_of(L)->function_env = lua_topointer(L, -1);
     registry_set(L, &environment);
     lua_settop(L, base);
 }

@@ -12,6 +12,14 @@
 
 /* The collector's colors. The two whites swap their meaning with each cycle. */
 enum { LAYOUT_WHITES = 3, LAYOUT_BLACK = 4 };
+/* A bit next to the colors that Lua clears in a new object and then preserves (script_guard.h). */
+enum : uint8_t { LAYOUT_TRANSIENT = 0x80 };
+
+/* The start of every collectable object. */
+struct [[gnu::may_alias]] layout_object {
+    void *next;
+    uint8_t type, color;
+};
 
 struct layout_string {
     struct layout_string *next;
@@ -61,10 +69,58 @@ struct layout_thread {
     struct layout_value *top, *base;
     struct layout_shared *shared;
     struct layout_frame *frame;
+    const uint32_t *next_instruction; /* of the innermost Lua function */
 };
+
+struct layout_upvalue {
+    void *next;
+    uint8_t type, color;
+    struct layout_value *value;
+};
+
+/* A Lua function. */
+struct layout_closure {
+    void *next;
+    uint8_t type, color, is_c, upvalue_count;
+    void *next_gray, *environment, *prototype;
+    struct layout_upvalue *upvalues[];
+};
+
+/* The compiler's state for one function, and an expression that it has parsed. */
+struct layout_compiler {
+    void *prototype, *constants, *enclosing, *lexer;
+    lua_State *thread;
+};
+
+struct layout_expression {
+    int kind;
+};
+
+enum : int { LAYOUT_EXPRESSION_UPVALUE = 7 };
+enum : int { LAYOUT_OP_SETGLOBAL = 7, LAYOUT_OP_SETUPVAL = 8 };
+
+/* An instruction has, from its lowest bit: the opcode (6 bits), A (8), C (9) and B (9). */
+static inline int layout_opcode(uint32_t instruction)
+{
+    return instruction & 0x3f;
+}
+
+static inline uint32_t layout_operand_a(uint32_t instruction)
+{
+    return instruction >> 6 & 0xff;
+}
+
+static inline uint32_t layout_operand_b(uint32_t instruction)
+{
+    return instruction >> 23;
+}
 
 [[noreturn]] void luaD_throw(lua_State *L, int error);
 void *luaM_realloc_(lua_State *L, void *old, size_t old_bytes, size_t bytes);
+struct layout_string *luaS_newlstr(lua_State *L, const char *bytes, size_t len);
+int luaK_exp2anyreg(struct layout_compiler *compiler, struct layout_expression *value);
+int luaK_stringK(struct layout_compiler *compiler, struct layout_string *constant);
+int luaK_codeABx(struct layout_compiler *compiler, int opcode, int a, unsigned bx);
 void luaS_resize(lua_State *L, int size);
 void luaC_barrierback(lua_State *L, struct layout_table *table);
 struct layout_value *luaH_setstr(lua_State *L, struct layout_table *table,

@@ -1,5 +1,5 @@
 inc_scripts = include_directories('.', 'lib')
-# Linked statically, so that string_table.c and script_state.c can replace internal functions, and lua_layout.h can call others.
+# Linked statically, so that string_table.c, script_state.c and script_guard.c can replace internal functions, and lua_layout.h can call others.
 lua_headers = dependency('lua5.1', version: '==5.1.5').partial_dependency(compile_args: true, includes: true)
 lua = declare_dependency(dependencies: [lua_headers, cc.find_library('lua5.1', static: true), cc.find_library('m')],
   link_args: ['-Wl,--wrap=luaS_newlstr', '-Wl,-u,__wrap_luaS_newlstr'])
@@ -11,20 +11,26 @@ sandbox_lib = static_library('sandbox',
   include_directories: [inc_scripts, include_directories('../../common/cpu')],
   dependencies: [common_dep, lua, xxhash])
 sandbox_dep = declare_dependency(include_directories: inc_scripts, link_with: sandbox_lib, dependencies: lua)
+sandbox_alone_dep = declare_dependency(sources: files('testing/no_node.c'), dependencies: sandbox_dep)
 
 scripts_sources = files('declared_keys.c', 'function_env.c', 'function_register.c', 'lua_from_reply.c', 'lua_to_reply.c',
-  'protected_calls.c', 'redis_api.c', 'registry.c', 'script_call.c', 'script_flags.c', 'script_libraries.c', 'script_reclaim.c',
-  'script_run.c', 'script_running.c', 'script_state.c', 'script_store.c', 'script_yield.c', 'script_undo.c', 'small_blocks.c')
+  'protected_calls.c', 'redis_api.c', 'registry.c', 'script_call.c', 'script_flags.c', 'script_guard.c', 'script_libraries.c',
+  'script_lines.c', 'script_reclaim.c', 'script_run.c', 'script_running.c', 'script_settings.c', 'script_state.c', 'script_store.c',
+  'script_yield.c', 'script_undo.c', 'small_blocks.c')
 scripts_lib = static_library('scripts', scripts_sources,
   include_directories: inc_scripts,
   dependencies: [exec_dep, lua])
+lua_wraps = []
+foreach name : ['luaM_realloc_', 'luaC_link', 'luaF_findupval', 'luaH_set', 'luaH_setnum', 'luaK_storevar']
+  lua_wraps += ['-Wl,--wrap=' + name, '-Wl,-u,__wrap_' + name]
+endforeach
 scripts_dep = declare_dependency(include_directories: inc_scripts, link_with: [scripts_lib, sandbox_lib],
-  link_args: ['-Wl,--wrap=luaM_realloc_', '-Wl,-u,__wrap_luaM_realloc_'],
+  link_args: lua_wraps,
   dependencies: [exec_dep, lua])
 
 if cmocka.found()
   test('scripts/libraries',
-    executable('scripts_libraries_test', 'lib/libraries_test.c', dependencies: [common_dep, sandbox_dep, cmocka]),
+    executable('scripts_libraries_test', 'lib/libraries_test.c', dependencies: [common_dep, sandbox_alone_dep, cmocka]),
     suite: 'unit', timeout: 120)
   test('scripts/string_table',
     executable('scripts_string_table_test', 'string_table_test.c', link_args: '-Wl,--wrap=memcmp',

@@ -2,6 +2,7 @@
 #include <lauxlib.h>
 #include "lua_values.h"
 #include "sandbox.h"
+#include "script_guard.h"
 #include "script_run.h"
 #include "script_state.h"
 #include "script_yield.h"
@@ -108,6 +109,7 @@ static int base_xpcall(lua_State *L)
 static void resume_prepare(lua_State *L, lua_State *coroutine, int first)
 {
     lua_Debug at;
+    script_guard(L, coroutine);
     if (lua_status(coroutine) == 0 && lua_getstack(coroutine, 0, &at))
         lua_settop(L, first - 1);
     script_state_of(L)->resumer = L;

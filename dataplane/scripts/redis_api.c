@@ -10,6 +10,7 @@
 #include "registry.h"
 #include "sandbox.h"
 #include "script_call.h"
+#include "script_lines.h"
 #include "script_pace.h"
 #include "script_run.h"
 #include "version.h"
@@ -146,7 +147,7 @@ static int api_log(lua_State *L)
             luaL_addlstring(&text, part, len);
     }
     luaL_pushresult(&text);
-    log_line((enum log_level)level, "%s", lua_tostring(L, -1));
+    script_lines_add(L, (enum log_level)level, lua_tostring(L, -1));
     return 0;
 }
 

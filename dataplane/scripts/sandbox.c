@@ -11,6 +11,7 @@
 #include <lualib.h>
 #include <stdint.h>
 #include "protected_calls.h"
+#include "script_guard.h"
 
 /* Registry keys: the map from proxy to real table, its reverse, and the real globals table. */
 static char real_of, proxy_of, globals;
@@ -120,10 +121,6 @@ void sandbox_set_global(lua_State *L, const char *name)
 
 /* ---- functions that assign no globals ---- */
 
-/* The opcode is in the low bits of an instruction (lopcodes.h of Lua 5.1). */
-#define OPCODE_MASK 0x3f
-#define OPCODE_SETGLOBAL 7
-
 /* code_search.sizes holds the sizes of the latest lua_dump() writes, one byte each. Directly before
  * the instructions of each function, nested ones included, lua_dump() writes four single bytes and
  * then the instruction count, an int. */
@@ -142,7 +139,7 @@ static int search_code(lua_State *L, const void *block, size_t size, void *arg)
     bool is_code = (search->sizes & SIZES_MASK) == SIZES_BEFORE_CODE;
     (void)L;
     for (size_t i = 0; is_code && i < size / sizeof(*code); i++)
-        search->assigns |= (code[i] & OPCODE_MASK) == OPCODE_SETGLOBAL;
+        search->assigns |= layout_opcode(code[i]) == LAYOUT_OP_SETGLOBAL;
     search->sizes = search->sizes << 8 | (size < 0xff ? size : 0xff);
     return 0;
 }
@@ -203,6 +200,7 @@ static int sandbox_setmetatable(lua_State *L)
     if (luaL_getmetafield(L, 1, "__metatable"))
         luaL_error(L, "cannot change a protected metatable");
     sandbox_refuse_protected(L, 1);
+    script_guard(L, lua_topointer(L, 1));
     lua_settop(L, 2);
     lua_setmetatable(L, 1);
     return 1;

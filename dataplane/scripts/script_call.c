@@ -122,8 +122,9 @@ static bool argument(lua_State *L, int at, struct argument_storage *storage, str
 /* ---- admission ---- */
 
 /* Checks the ACL of the user who runs the script. Returns the error, or NULL if permitted. */
-static const char *refusal_of_user(const struct script_run *run, const struct command *command,
-                                   const struct slice *argv, uint32_t argc)
+static const char *refusal_of_user(struct script_run *run, lua_State *L,
+                                   const struct command *command, const struct slice *argv,
+                                   uint32_t argc)
 {
     struct call call = call_within(run->call, command, argv, argc, run->database);
     call.paced = false; /* the check must not yield; the script has its own yield points */
@@ -131,6 +132,8 @@ static const char *refusal_of_user(const struct script_run *run, const struct co
     enum permit permit = call_permit(&call, &at);
     if (likely_true(permit == PERMIT_GIVEN))
         return NULL;
+    if (!run->whole) /* an entry of the ACL LOG cannot be rolled back */
+        script_run_restart(run, L);
     acl_log_refused(&call, permit, at, ACL_IN_SCRIPT);
     return permit_script_text(permit, &call);
 }
@@ -141,7 +144,7 @@ static bool allowed_in_script(const struct command *command)
 }
 
 /* Returns Redis's error if a script may not call this command, or NULL. */
-static const char *refusal(const struct script_run *run, const struct command *command,
+static const char *refusal(struct script_run *run, lua_State *L, const struct command *command,
                            const struct slice *argv, uint32_t argc)
 {
     if (!command)
@@ -155,7 +158,7 @@ static const char *refusal(const struct script_run *run, const struct command *c
     const char *text =
         likely_true(session_is_unrestricted(run->call->session)) || call_is_applied(run->call)
             ? NULL
-            : refusal_of_user(run, command, argv, argc);
+            : refusal_of_user(run, L, command, argv, argc);
     if (text)
         return text;
     if (run->read_only && command->flags & (CMD_WRITE | CMD_MAY_REPLICATE))
@@ -180,12 +183,6 @@ static bool crosses_slots(struct script_run *run, const struct call *call)
 static bool has_written(const struct script_run *run)
 {
     return atomic_load_explicit(&run->running.fate, memory_order_relaxed) == SCRIPT_HAS_WRITTEN;
-}
-
-static void restart_with_whole_keyspace(struct script_run *run, lua_State *L)
-{
-    run->end = SCRIPT_NEEDS_WHOLE;
-    script_run_check(run, L);
 }
 
 /* With cluster-allow-cross-slot, every stable slot of this node counts as the declared one. */
@@ -262,7 +259,7 @@ static const char *refusal_of_keys(struct script_run *run, lua_State *L, struct 
         return NULL;
     bool settled = is_settled(run, call);
     if (settled && slot_has_moved(run, call))
-        restart_with_whole_keyspace(run, L);
+        script_run_restart(run, L);
     bool held = false;
     enum redirect cause = settled ? REDIRECT_NONE : redirect_admit(call, text, &held);
     if (cause != REDIRECT_NONE)
@@ -383,7 +380,7 @@ static void claim_keys_or_end(struct script_run *run, lua_State *L, struct call 
     enum script_kept kept = claim_keys(run, call);
     script_run_resumed(run, L);
     if (kept == SCRIPT_NOT_KEPT)
-        restart_with_whole_keyspace(run, L);
+        script_run_restart(run, L);
     if (kept == SCRIPT_NO_MEMORY)
         luaL_error(L, "not enough memory");
 }
@@ -496,7 +493,7 @@ static bool execute(struct script_run *run, lua_State *L, const struct command *
         return reject(run, L, command, refused);
     if (likely_false(call.worker->write_limits & WRITES_STALLED) && command->flags & CMD_WRITE &&
         !run->call->paced && work_awaits_disk(run->call))
-        restart_with_whole_keyspace(run, L);
+        script_run_restart(run, L);
     if (!run->call->paced && is_long(&call))
         switch_to_time_slices(run, L, &call);
     claim_keys_or_end(run, L, &call);
@@ -521,7 +518,7 @@ static bool execute(struct script_run *run, lua_State *L, const struct command *
     }
     script_undo_called(run);
     if (likely_false(call.verdict == CALL_NEEDS_WHOLE))
-        restart_with_whole_keyspace(run, L);
+        script_run_restart(run, L);
     if (monitor_is_on(call.worker))
         script_run_show(run, &call);
     script_run_resumed(run, L);
@@ -611,7 +608,7 @@ bool script_call(struct script_run *run, lua_State *L)
     if (!argv)
         return true; /* counts as an error of the script, not of a command */
     const struct command *command = command_find(run, argv, count);
-    const char *text = refusal(run, command, argv, (uint32_t)count);
+    const char *text = refusal(run, L, command, argv, (uint32_t)count);
     if (text)
         return reject(run, L, command, text);
     if (command->role == ROLE_SELECT)

@@ -12,6 +12,8 @@
 #include "redirect.h"
 #include "redis_api.h"
 #include "registry.h"
+#include "script_guard.h"
+#include "script_lines.h"
 #include "script_pace.h"
 #include "script_time.h"
 #include "script_yield.h"
@@ -82,6 +84,8 @@ static int reply_failure(lua_State *L)
  * gets new tables: a script may store anything in them. */
 static int push_function(lua_State *L, const struct arguments *a, lua_Debug *frame)
 {
+    if (!script_run_has_globals(a->run) && !a->run->whole)
+        script_guard_mark(L); /* thread_release() does not reuse it */
     push_list(L, a->argv, a->key_count);
     push_list(L, a->argv + a->key_count, a->argc - a->key_count);
     lua_rawgeti(L, LUA_REGISTRYINDEX, a->script->function);
@@ -295,8 +299,10 @@ static void run_script(struct script_run *run, struct arguments *a)
     if (run->end == SCRIPT_NEEDS_WHOLE || run->end == SCRIPT_NODE_ENDS)
         script_undo_rollback(run);
     if (run->end == SCRIPT_NEEDS_WHOLE) {
+        script_settings_rollback(&run->settings);
         c->verdict = run->waits ? CALL_NEEDS_CLAIM : CALL_NEEDS_WHOLE;
     } else {
+        script_settings_commit(&run->settings);
         script_undo_commit(run);
         if (error)
             report_failure(run);
@@ -305,6 +311,8 @@ static void run_script(struct script_run *run, struct arguments *a)
         publish_monitor_lines(run);
     if (likely_false(run->monitor_lines.data != NULL))
         free(run->monitor_lines.data);
+    if (likely_false(run->log_lines.data != NULL))
+        script_lines_end(run);
     declared_keys_free(&run->declared);
     note_keys(run);
     script_run_end(run);

@@ -8,7 +8,8 @@
  *
  * A run that accesses a key which it does not hold is rolled back (script_undo.h) and restarted
  * with a wider claim. A run therefore never waits for a claim while it holds another, so scripts
- * cannot deadlock.
+ * cannot deadlock. It is also restarted before an effect that cannot be rolled back, such as a
+ * change of its library's variables (script_guard.h).
  *
  * Owner: the lcore of the client. */
 #pragma once
@@ -17,6 +18,7 @@
 #include "lua_values.h"
 #include "scratch.h"
 #include "script_running.h"
+#include "script_settings.h"
 #include "script_state.h"
 #include "text.h"
 #include "deferred_messages.h"
@@ -69,6 +71,8 @@ struct script_run {
     struct deferred_messages deferred;
     struct text monitor_lines; /* MONITOR lines, deferred because the run may be restarted */
     bool call_published;       /* MONITOR has received the EVAL or FCALL line itself */
+    struct text log_lines;     /* script_lines.h */
+    struct script_settings settings;
 };
 
 /* Runs a script for a command handler. argv holds key_count keys, followed by the arguments. On

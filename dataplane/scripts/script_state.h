@@ -38,6 +38,8 @@ struct script_state {
     uint64_t generation;                /* the store generation that compiled belongs to */
     uint64_t evictions;                 /* number of the store's evictions applied to compiled */
     struct script_libraries *libraries; /* script_libraries.h; NULL until first needed */
+    const void *function_env;           /* the table of function_env.h, or NULL */
+    struct layout_value discarded;      /* written by script_guard.c, never read */
     struct small_blocks small;
     size_t used_bytes, limit_bytes;
     size_t collect_at_bytes;

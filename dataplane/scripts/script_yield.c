@@ -25,6 +25,13 @@ void script_run_check(struct script_run *run, lua_State *L)
     lua_error(L);
 }
 
+void script_run_restart(struct script_run *run, lua_State *L)
+{
+    if (run->end == SCRIPT_CONTINUES)
+        run->end = SCRIPT_NEEDS_WHOLE;
+    script_run_check(run, L);
+}
+
 bool script_run_has_globals(const struct script_run *run)
 {
     return run->script && !(run->script->flags & SCRIPT_FUNCTION);
@@ -61,8 +68,7 @@ void script_run_long(struct script_run *run, lua_State *L)
                  atomic_load_explicit(&run->script->reach, memory_order_relaxed) == REACH_SLOTS;
     if (!call_may_continue(run->call, slots)) {
         run->waits = true;
-        run->end = SCRIPT_NEEDS_WHOLE;
-        script_run_check(run, L);
+        script_run_restart(run, L);
     }
     script_run_hold(run);
     script_undo_own(run);

@@ -21,6 +21,9 @@ void script_yield_begin(lua_State *L);
 void script_yield_soon(const struct script_run *run);
 /* If run->end is set, raises an error that the script cannot catch. */
 void script_run_check(struct script_run *run, lua_State *L);
+/* Aborts the run, which is then rolled back and restarted: with the whole keyspace, unless
+ * run->waits is set. Does not return. */
+void script_run_restart(struct script_run *run, lua_State *L);
 /* Makes run the active run again and restores its KEYS and ARGV. Call it after anything that may
  * have yielded. */
 void script_run_resumed(struct script_run *run, lua_State *L);

@@ -9,5 +9,5 @@ if cmocka.found()
 endif
 
 # No node is needed: what scripts see of Lua, beside redis-server's.
-lua_run = executable('lua_run', 'lua_run.c', dependencies: [sandbox_dep, test_program])
+lua_run = executable('lua_run', 'lua_run.c', dependencies: [sandbox_alone_dep, test_program])
 test('conformance/lua_libraries', find_program('lua_libraries.py'), args: [lua_run], suite: 'conformance', timeout: 300)

@@ -14,12 +14,12 @@
 
 /* The arguments are commands that end with ';'. The undeclared key makes the node roll them back,
  * and the second run does nothing, so the replica shows what the primary must have. The comment
- * makes it a new function, which has not yet left its keys. */
-#define ROLLBACK_LIBRARY                                                               \
-    "#!lua name=audit\nlocal ran redis.register_function('undone', function(_, args) " \
-    "  if #args == 0 or ran then return end ran = true local words = {} "              \
-    "  for _, word in ipairs(args) do if word ~= ';' then words[#words + 1] = word "   \
-    "    else redis.pcall(unpack(words)) words = {} end end "                          \
+ * makes it a new function, which has not yet left its keys. image.c provides memo(). */
+#define ROLLBACK_LIBRARY                                                             \
+    "#!lua name=audit\nredis.register_function('undone', function(_, args) "         \
+    "  if memo(#args > 0) or #args == 0 then return end local words = {} "           \
+    "  for _, word in ipairs(args) do if word ~= ';' then words[#words + 1] = word " \
+    "    else redis.pcall(unpack(words)) words = {} end end "                        \
     "  redis.call('EXISTS', 'undeclared') end) -- %u"
 
 static struct random_source source;

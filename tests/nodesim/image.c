@@ -6,6 +6,7 @@
 #include <unistd.h>
 #include "check.h"
 #include "frozen.h"
+#include "script_memo.h"
 
 extern char __start_thread_locals[], __stop_thread_locals[];
 char *const image_thread_locals[2] = {__start_thread_locals, __stop_thread_locals};
@@ -24,6 +25,15 @@ enum frozen_step __wrap_frozen_next(struct frozen *f, struct frozen_item *item)
     if (view_item_us > 0)
         usleep(view_item_us);
     return __real_frozen_next(f, item);
+}
+
+void __real_redis_api_open(lua_State *L);
+void __wrap_redis_api_open(lua_State *L);
+
+void __wrap_redis_api_open(lua_State *L)
+{
+    __real_redis_api_open(L);
+    script_memo_open(L);
 }
 
 /* Thread-specific data, for OpenSSL. No destructors run, so the values stay in this list of tables,

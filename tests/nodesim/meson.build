@@ -1,8 +1,9 @@
 # The whole-node simulator (ADR 41). This directory is configured only with -Dnodesim=true.
 add_test_setup('default', is_default: true, env: python_env)
 
-node_image = shared_module('node', slotwire_sources, 'image.c', name_prefix: '', include_directories: '../../main',
-  link_args: ['-Wl,-Bsymbolic,-z,lazy,-z,norelro', '-Wl,--wrap=cpu_counter_is_invariant,--wrap=frozen_next',
+node_image = shared_module('node', slotwire_sources, 'image.c', name_prefix: '',
+  include_directories: ['../../main', '../../dataplane/testing'],
+  link_args: ['-Wl,-Bsymbolic,-z,lazy,-z,norelro', '-Wl,--wrap=cpu_counter_is_invariant,--wrap=frozen_next,--wrap=redis_api_open',
               '-Wl,--wrap=RAND_bytes,--wrap=RAND_bytes_ex,--wrap=RAND_priv_bytes,--wrap=RAND_priv_bytes_ex'],
   dependencies: [slotwire_deps, dpdk_link_dep])
 

@@ -9,6 +9,7 @@
 #include <string.h>
 #include <cmocka.h>
 #include "random_client.h"
+#include "script_memo.h"
 #include "test_log.h"
 #include "test_seed.h"
 #include "test_size.h"
@@ -19,14 +20,14 @@
 /* The arguments are commands separated by ';'. The first run executes them and then accesses an
  * undeclared key. The restarted run returns 1 if the last command has had an effect, or has caused
  * the restart itself. The comment makes each version a new script, which has not misbehaved yet. */
-#define LIBRARY                                                                       \
-    "#!lua name=lib\n-- %u\nlocal effect "                                            \
-    "redis.register_function('f', function(keys, args) "                              \
-    "if #args == 0 or effect then local was = effect effect = nil return was end "    \
-    "local words = {} for _, word in ipairs(args) do if word ~= ';' then "            \
-    "words[#words + 1] = word elseif #words == 0 then for _ = 1, 20000 do end else "  \
-    "effect = 1 local r = redis.pcall(unpack(words)) words = {} "                     \
-    "if not r or r == 0 or type(r) == 'table' and r.err then effect = 0 end end end " \
+#define LIBRARY                                                                      \
+    "#!lua name=lib\n-- %u\n"                                                        \
+    "redis.register_function('f', function(keys, args) "                             \
+    "local effect = memo(nil) if #args == 0 or effect then return effect end "       \
+    "local words = {} for _, word in ipairs(args) do if word ~= ';' then "           \
+    "words[#words + 1] = word elseif #words == 0 then for _ = 1, 20000 do end else " \
+    "memo(1) local r = redis.pcall(unpack(words)) words = {} "                       \
+    "if not r or r == 0 or type(r) == 'table' and r.err then memo(0) end end end "   \
     "redis.call('EXISTS', 'undeclared') return 'not restarted' end)"
 
 static struct test_node *node;
@@ -70,6 +71,7 @@ static void setup(unsigned lcores)
     static char payload[64];
     node = test_node_new(lcores);
     client = test_connect(node, 0);
+    script_memo_install(test_worker(node, 0));
     test_node_config(node, "enable-debug-command", "yes");
     test_node_config(node, "rdbcompression", "no");
     rng_seed(&source.rng, test_seed() + lcores);

@@ -14,6 +14,7 @@
 #include "qsbr.h"
 #include "rng.h"
 #include "set.h"
+#include "script_memo.h"
 #include "test_log.h"
 #include "xstream.h"
 #include "zset.h"
@@ -32,6 +33,7 @@ static int setup(void **state)
     f.other = test_connect(f.node, 1);
     f.listener = test_connect(f.node, 1);
     f.prepare = NULL;
+    script_memo_install(test_worker(f.node, 0));
     *state = &f;
     return 0;
 }
@@ -256,10 +258,10 @@ static void expired_fields_are_deleted_once(void **state)
 /* The arguments are commands separated by ';'. '@' is the key, and 'long' makes the run yield. The
  * restarted run does nothing, so the value must equal the one before the rolled-back run. */
 #define FUNCTION_TEXT                                                      \
-    "#!lua name=lib\n-- %u\nlocal again = false "                          \
+    "#!lua name=lib\n-- %u\n"                                              \
     "redis.register_function('f', function(keys, args) "                   \
     "if #args == 0 then return 'clean' end "                               \
-    "if again then again = false return 'undone' end again = true "        \
+    "if memo(nil) then return 'undone' end memo(true) "                    \
     "local words = {} for _, word in ipairs(args) do if word == ';' then " \
     "if words[1] == 'long' then for _ = 1, 50000 do end else "             \
     "redis.pcall(unpack(words)) end words = {} else "                      \

@@ -3,17 +3,29 @@
 #include <lauxlib.h>
 #include <limits.h>
 #include <stdio.h>
+#include "script_guard.h"
+#include "script_settings.h"
 
-/* The settings are the upvalue of every function in the library. */
-static struct json_settings *settings(lua_State *L)
+/* The upvalue of every function in the library. */
+struct instance {
+    struct json_settings settings;
+    bool is_global; /* not from cjson.new() */
+};
+
+static struct json_settings *settings(lua_State *L, bool changes)
 {
-    return lua_touserdata(L, lua_upvalueindex(1));
+    struct instance *instance = lua_touserdata(L, lua_upvalueindex(1));
+    if (instance->is_global)
+        return script_settings_json(L, &instance->settings, changes);
+    if (changes)
+        script_guard_own_upvalues(L);
+    return &instance->settings;
 }
 
 static int cjson_encode(lua_State *L)
 {
     luaL_argcheck(L, lua_gettop(L) == 1, 1, "expected 1 argument");
-    json_encode(L, settings(L));
+    json_encode(L, settings(L, false));
     return 1;
 }
 
@@ -24,7 +36,7 @@ static int cjson_decode(lua_State *L)
     const char *text = luaL_checklstring(L, 1, &length);
     if (length >= 2 && (!text[0] || !text[1]))
         return luaL_error(L, "JSON parser does not support UTF-16 or UTF-32");
-    json_decode(L, settings(L), text);
+    json_decode(L, settings(L, false), text);
     return 1;
 }
 
@@ -33,8 +45,9 @@ static int cjson_decode(lua_State *L)
 static struct json_settings *check_count(lua_State *L, int most)
 {
     luaL_argcheck(L, lua_gettop(L) <= most, most + 1, "found too many arguments");
+    bool changes = lua_gettop(L) > 0;
     lua_settop(L, most);
-    return settings(L);
+    return settings(L, changes);
 }
 
 static void set_integer(lua_State *L, int argument, int *setting, int least, int most)
@@ -119,8 +132,9 @@ static int cjson_decode_array_with_array_mt(lua_State *L)
     return 1;
 }
 
-/* Also serves as cjson.new(), which creates a copy of the library with its own settings. */
-int lib_cjson_open(lua_State *L)
+static int cjson_new(lua_State *L);
+
+static int instance_push(lua_State *L, bool is_global)
 {
     static const luaL_Reg functions[] = {
         {"encode", cjson_encode},
@@ -133,7 +147,7 @@ int lib_cjson_open(lua_State *L)
         {"encode_invalid_numbers", cjson_encode_invalid_numbers},
         {"decode_invalid_numbers", cjson_decode_invalid_numbers},
         {"decode_array_with_array_mt", cjson_decode_array_with_array_mt},
-        {"new", lib_cjson_open},
+        {"new", cjson_new},
         {NULL, NULL},
     };
     static const struct json_settings defaults = {
@@ -147,7 +161,8 @@ int lib_cjson_open(lua_State *L)
         .keep_buffer = 1,
     };
     lua_newtable(L);
-    *(struct json_settings *)lua_newuserdata(L, sizeof defaults) = defaults;
+    struct instance *instance = lua_newuserdata(L, sizeof(*instance));
+    *instance = (struct instance){.settings = defaults, .is_global = is_global};
     for (const luaL_Reg *f = functions; f->name; f++) {
         lua_pushvalue(L, -1);
         lua_pushcclosure(L, f->func, 1);
@@ -161,4 +176,15 @@ int lib_cjson_open(lua_State *L)
     lua_pushliteral(L, "2.1.0");
     lua_setfield(L, -2, "_VERSION");
     return 1;
+}
+
+/* Creates a copy of the library with its own settings. */
+static int cjson_new(lua_State *L)
+{
+    return instance_push(L, false);
+}
+
+int lib_cjson_open(lua_State *L)
+{
+    return instance_push(L, true);
 }

@@ -3,7 +3,7 @@
  *
  * Neither direction recurses in C. Depth is limited by encode_max_depth and decode_max_depth (1000
  * by default), and always by the Lua stack (8000 values). The settings belong to the library table,
- * so they apply to all scripts of a state.
+ * so they apply to all later scripts of a state (script_settings.h).
  *
  * Owner: the lcore of the state. */
 #pragma once

@@ -3,13 +3,14 @@
 #include <lualib.h>
 #include <math.h>
 #include <stdint.h>
+#include "script_settings.h"
 
 /* The generator of POSIX lrand48(): a 48-bit state whose top 31 bits are the result. */
 static const uint64_t first_state = 0x1234abcd330e;
 
 static uint64_t *generator(lua_State *L)
 {
-    return lua_touserdata(L, lua_upvalueindex(1));
+    return script_settings_random(L, lua_touserdata(L, lua_upvalueindex(1)));
 }
 
 /* Returns a number in [0, 1). */

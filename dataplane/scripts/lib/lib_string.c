@@ -1,6 +1,7 @@
 #include "lib_string.h"
 #include "pattern.h"
 #include "script_buffer.h"
+#include "script_guard.h"
 #include "script_pace.h"
 #include "string_format.h"
 #include <ctype.h>
@@ -120,6 +121,7 @@ static int next_match(lua_State *L)
         const char *end = pattern_match(&m, start, pattern);
         if (!end)
             continue;
+        script_guard_own_upvalues(L);
         lua_pushinteger(L, end - subject + (end == start));
         lua_replace(L, lua_upvalueindex(3));
         return pattern_push_captures(&m, start, end);
