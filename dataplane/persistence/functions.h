@@ -9,10 +9,10 @@
 
 /* Returns the name from the library's first line, or an empty slice if there is none. */
 struct slice function_library_name(const struct function_library *library);
-/* Applies FUNCTION LOAD, DELETE, FLUSH or RESTORE, as a primary sends it, to a list. Returns false
+/* Applies FUNCTION LOAD, DELETE, FLUSH or RESTORE, as a primary sends it, to a set. Returns false
  * and changes nothing on failure; errno is ENOMEM, or EINVAL for any other command or an invalid
  * payload. */
-bool functions_apply(struct function_library **first, const struct slice *argv, uint32_t argc);
+bool functions_apply(struct function_set *set, const struct slice *argv, uint32_t argc);
 
 /* Parses a FUNCTION DUMP payload: the body of an RDB file followed by the DUMP footer, which is not
  * validated here. Returns false on failure; errno is ENOMEM, or EINVAL for an invalid payload. */
@@ -39,14 +39,30 @@ struct functions_used {
 };
 /* Returns false if out of memory. */
 bool functions_use(struct persistence_node *p, struct functions_used *used);
+/* The same for the libraries whose number (function_set.h) is above `additions`. */
+[[nodiscard]] bool functions_use_newer(struct persistence_node *p, uint64_t additions,
+                                       struct functions_used *used);
 void functions_unuse(struct functions_used *used);
+
+struct functions_removed {
+    uint32_t count;
+    uint64_t hashes[FUNCTION_REMOVALS_KEPT]; /* key_hash() of their names */
+};
+/* Lists the removals after the first *seen, and advances *seen. Returns false if they are too many
+ * to list. In either case, the caller then sees the flag `removed` of those libraries. Any thread.
+ */
+[[nodiscard]] bool functions_removals(struct persistence_node *p, uint64_t *seen,
+                                      struct functions_removed *removed);
+/* Returns true if the node has a library with the same code. Any thread. */
+bool functions_have(struct persistence_node *p, const struct function_library *like);
 
 /* Takes ownership of the list and records it as the library's functions, or frees it if they are
  * already known. Any thread. */
 void function_library_set_info(struct function_library *library, struct function_info *info);
 /* Sets *flags to the enum script_flags of a function. Returns false if no function of that name is
- * known. Any thread. */
-bool functions_flags(struct persistence_node *p, struct slice name, uint32_t *flags);
+ * known in the libraries whose number is above `additions`. Any thread. */
+bool functions_flags(struct persistence_node *p, uint64_t additions, struct slice name,
+                     uint32_t *flags);
 
 struct functions_size {
     uint64_t libraries, functions, bytes;

@@ -5,10 +5,10 @@
 #include <string.h>
 #include <cmocka.h>
 
-static struct function_library *first;
+static struct function_set set;
 
-#define APPLY(...)                                               \
-    functions_apply(&first, (const struct slice[]){__VA_ARGS__}, \
+#define APPLY(...)                                             \
+    functions_apply(&set, (const struct slice[]){__VA_ARGS__}, \
                     sizeof((const struct slice[]){__VA_ARGS__}) / sizeof(struct slice))
 #define W(text) slice_str(text)
 
@@ -16,7 +16,7 @@ static struct function_library *first;
 static void are(const char *expected)
 {
     char text[256] = "";
-    for (struct function_library *l = first; l; l = l->next) {
+    for (struct function_library *l = set.first; l; l = l->next) {
         strncat(text, (const char *)l->code, l->len);
         strcat(text, "|");
     }
@@ -39,7 +39,7 @@ static void test_functions(void **state)
     are("");
     assert_true(APPLY(W("FUNCTION"), W("LOAD"), W("no name at all")));
     assert_true(APPLY(W("FUNCTION"), W("FLUSH")));
-    assert_null(first);
+    assert_null(set.first);
 }
 
 /* As redis-server 7.0.15 dumped one library, without the footer's sums. */

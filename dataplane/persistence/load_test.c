@@ -79,14 +79,14 @@ static void test_takes_the_place(void **state)
     assert_string_equal(test_replies(waiter, NULL), "*2\r\n$7\r\nl:small\r\n$1\r\na\r\n");
     TEST_SAYS(c, "GET old\r\nGET s:int\r\nDBSIZE\r\n", "$-1\r\n$5\r\n12345\r\n:20\r\n");
     TEST_SAYS(watcher, "EXEC\r\n", "*-1\r\n");
-    assert_non_null(test_node_shared(n)->persistence->functions);
+    assert_non_null(test_node_shared(n)->persistence->functions.first);
     load_free(b.load);
     b.placed = false;
     load_drop_old(test_worker(n, 1), on_placed, &b);
     test_node_run(n);
     assert_true(b.placed);
     TEST_SAYS(c, "DBSIZE\r\n", ":0\r\n");
-    assert_null(test_node_shared(n)->persistence->functions);
+    assert_null(test_node_shared(n)->persistence->functions.first);
     test_node_free(n);
 }
 

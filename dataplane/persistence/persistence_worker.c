@@ -1,7 +1,6 @@
 #include "persistence_worker.h"
 #include <stdlib.h>
 #include "aof_commit.h"
-#include "rdb_load.h"
 #include "rdb_save.h"
 
 bool persistence_node_new(struct node *node)
@@ -22,7 +21,7 @@ void persistence_node_free(struct node *node)
     if (!node->persistence)
         return;
     aof_free(node->persistence->aof);
-    function_libraries_free(node->persistence->functions);
+    function_set_clear(&node->persistence->functions);
     rdb_saves_free(node->persistence->rdb_saves);
     pthread_mutex_destroy(&node->persistence->functions_lock);
     site_slots_fini(&node->persistence->site);

@@ -5,13 +5,13 @@
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdint.h>
+#include "function_set.h"
 #include "rdb_write.h"
 #include "site_slots.h"
 #include "slot_moves.h"
 #include "worker.h"
 
 struct aof;
-struct function_library;
 struct import;
 struct rdb_saves;
 struct snapshot;
@@ -29,7 +29,7 @@ struct persistence_node {
     _Atomic(struct snapshot *) snapshot; /* snapshot.h; NULL: none is running */
     /* Function libraries (functions.h, rdb_load.h). Changing the list requires both a write barrier
      * (replication/log/barrier.h) and the lock; reading it requires either. */
-    struct function_library *functions;
+    struct function_set functions;
     pthread_mutex_t functions_lock;
     _Atomic(uint64_t) functions_generation; /* incremented by each change */
     struct slot_moves moves;

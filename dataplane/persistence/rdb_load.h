@@ -12,6 +12,7 @@
 #pragma once
 #include <stdatomic.h>
 #include <stdint.h>
+#include "chain_table.h"
 #include "function_header.h"
 #include "keyspace.h"
 #include "object.h"
@@ -56,6 +57,11 @@ struct function_info {
 /* A library of functions as it came, in a list; lcores that have it compiled use it, too. */
 struct function_library {
     struct function_library *next;
+    /* Set by function_set.h. number counts the additions to that set, from 1. */
+    struct function_library *previous;
+    struct chain_node by_name;
+    uint64_t number;
+    _Atomic(bool) removed; /* relaxed: functions_removals() orders it by the node's lock */
     _Atomic(uint32_t) users;
     _Atomic(bool) told; /* the log, that it does not compile */
     /* Those of its functions that can be called; set once, when its code has run first, on any

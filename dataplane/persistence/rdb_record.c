@@ -116,7 +116,7 @@ void rdb_record_state(struct worker *w, struct rdb_writer *out, const char *repl
     slot_moves_each_import(&node->persistence->moves,
                            valkey ? import_write_for_valkey : import_write, out);
     (void)upcalls.scripts->each(node, script_write, out);
-    for (const struct function_library *f = node->persistence->functions; f; f = f->next) {
+    for (const struct function_library *f = node->persistence->functions.first; f; f = f->next) {
         rdb_write_byte(out, RDB_FUNCTION);
         text_write(out, slice_from(f->code, f->len));
     }

@@ -15,8 +15,8 @@ sandbox_alone_dep = declare_dependency(sources: files('testing/no_node.c'), depe
 
 scripts_sources = files('declared_keys.c', 'function_env.c', 'function_register.c', 'lua_from_reply.c', 'lua_to_reply.c',
   'protected_calls.c', 'redis_api.c', 'registry.c', 'script_call.c', 'script_flags.c', 'script_guard.c', 'script_libraries.c',
-  'script_lines.c', 'script_reclaim.c', 'script_run.c', 'script_running.c', 'script_settings.c', 'script_state.c', 'script_store.c',
-  'script_yield.c', 'script_undo.c', 'small_blocks.c')
+  'script_library_list.c', 'script_lines.c', 'script_reclaim.c', 'script_run.c', 'script_running.c', 'script_settings.c',
+  'script_state.c', 'script_store.c', 'script_yield.c', 'script_undo.c', 'small_blocks.c')
 scripts_lib = static_library('scripts', scripts_sources,
   include_directories: inc_scripts,
   dependencies: [exec_dep, lua])

@@ -7,20 +7,23 @@
 #include "function_header.h"
 #include "functions.h"
 #include "handler.h"
+#include "keyhash.h"
 #include "lib_base.h"
 #include "log.h"
 #include "lua_values.h"
 #include "persistence_worker.h"
 #include "registry.h"
+#include "reserve.h"
 #include "script_pace.h"
 #include "script_run.h"
 
 struct script_libraries {
-    struct script_library *first;
+    struct script_library_list list;
     bool brief; /* skip libraries that are slow to load (LOAD_STEPS_BRIEF) */
     struct chain_table functions;
-    uint64_t generation;        /* the node's functions_generation() that this list matches */
-    uint64_t pruned_generation; /* the last one whose deleted libraries were dropped */
+    uint64_t generation;          /* the node's functions_generation() that this list matches */
+    uint64_t pruned_generation;   /* the last one whose deleted libraries were dropped */
+    uint64_t additions, removals; /* of the node's function_set that have been applied */
 };
 
 /* ---- lookup ---- */
@@ -44,26 +47,39 @@ static struct script_function *function_of(struct chain_node *n)
     return container_from(n, struct script_function, compiled.node);
 }
 
-struct script_function *script_function_find(const struct script_state *state, struct slice name)
+static struct script_function *function_find(const struct chain_table *table, struct slice name)
 {
-    const struct script_libraries *all = state->libraries;
-    struct chain_node *n = all ? chain_first(&all->functions, name_hash(name)) : NULL;
+    struct chain_node *n = chain_first(table, name_hash(name));
     while (n && !slice_equal_word(name, function_of(n)->compiled.script->text))
         n = chain_next(n);
     return n ? function_of(n) : NULL;
 }
 
+/* Empties a table without freeing its functions. */
+static void functions_unlist(struct chain_table *table)
+{
+    for (uint32_t at = UINT32_MAX; chain_table_take(table, &at);)
+        continue;
+}
+
+struct script_function *script_function_find(const struct script_state *state, struct slice name)
+{
+    return state->libraries ? function_find(&state->libraries->functions, name) : NULL;
+}
+
 struct script_library *script_library_find(const struct script_state *state, struct slice name)
 {
-    struct script_library *l = state->libraries ? state->libraries->first : NULL;
-    while (l && !slice_equal(function_library_name(l->source), name))
-        l = l->next;
-    return l;
+    return state->libraries ? script_library_list_find(&state->libraries->list, name) : NULL;
 }
 
 const struct script_library *script_libraries_first(const struct script_state *state)
 {
-    return state->libraries ? state->libraries->first : NULL;
+    return state->libraries ? state->libraries->list.first : NULL;
+}
+
+uint32_t script_libraries_count(const struct script_state *state)
+{
+    return state->libraries ? state->libraries->list.by_name.count : 0;
 }
 
 uint32_t script_functions_count(const struct script_state *state)
@@ -71,15 +87,34 @@ uint32_t script_functions_count(const struct script_state *state)
     return state->libraries ? state->libraries->functions.count : 0;
 }
 
+static bool is_removed(const struct function_library *source)
+{
+    return atomic_load_explicit(&source->removed, memory_order_relaxed);
+}
+
+uint32_t script_function_flags(const struct call *c, struct slice name)
+{
+    const struct script_state *state = c->worker->scripts;
+    const struct script_libraries *all = state ? state->libraries : NULL;
+    const struct script_function *f = all ? function_find(&all->functions, name) : NULL;
+    bool current = script_libraries_are_current(c);
+    if (f && (current || !is_removed(f->library->source)))
+        return f->compiled.script->flags;
+    uint32_t flags;
+    bool is_newer = !current && functions_flags(c->worker->node->persistence,
+                                                all ? all->additions : 0, name, &flags);
+    return is_newer ? flags : SCRIPT_PLAIN;
+}
+
 /* ---- one library ---- */
 
 const struct script_function *script_library_function(const struct script_library *library,
                                                       struct slice name)
 {
-    const struct script_function *f = library->functions;
-    while (f && !slice_equal(function_name(f), name))
-        f = f->next;
-    return f;
+    struct chain_node *n = chain_first(library->registered, name_hash(name));
+    while (n && !slice_equal(function_name(function_of(n)), name))
+        n = chain_next(n);
+    return n ? function_of(n) : NULL;
 }
 
 bool script_library_add(struct script_library *library, const struct script_function_spec *spec)
@@ -103,10 +138,9 @@ bool script_library_add(struct script_library *library, const struct script_func
     };
     if (f->description_len > 0)
         memcpy(f->description, spec->description.data, f->description_len);
-    struct script_function **end = &library->functions;
-    while (*end)
-        end = &(*end)->next;
-    *end = f;
+    MUST(chain_table_add(library->registered, &f->compiled.node));
+    *(library->last_function ? &library->last_function->next : &library->functions) = f;
+    library->last_function = f;
     library->count++;
     return true;
 }
@@ -246,7 +280,11 @@ struct script_library *script_library_compile(struct call *c, struct function_li
     }
     uint32_t body_at = source->header.body_at;
     struct slice body = slice_from(source->code + body_at, source->len - body_at);
+    struct chain_table registered = {0};
+    library->registered = &registered;
     bool good = run_code(c, library, body, error, is_new);
+    functions_unlist(&registered);
+    library->registered = NULL;
     if (good && library->count == 0)
         snprintf(error, SCRIPT_LIBRARY_ERROR_SIZE, "No functions registered");
     if (good && library->count > 0)
@@ -257,12 +295,11 @@ struct script_library *script_library_compile(struct call *c, struct function_li
 
 /* ---- the state's libraries ---- */
 
-static void library_drop(struct script_libraries *all, struct script_library **at)
+static void library_drop(struct script_libraries *all, struct script_library *library)
 {
-    struct script_library *library = *at;
     for (struct script_function *f = library->functions; f; f = f->next)
         chain_table_remove(&all->functions, &f->compiled.node);
-    *at = library->next;
+    script_library_list_remove(&all->list, library);
     /* The library may have held memory that raised the collection threshold, so reset it. */
     library->state->collect_at_bytes = library->state->limit_bytes / 2;
     script_state_reclaim_reset(library->state);
@@ -296,71 +333,64 @@ static bool library_add(struct script_libraries *all, struct script_library *lib
             return false;
         }
     publish_function_info(library);
-    struct script_library **end = &all->first;
-    while (*end)
-        end = &(*end)->next;
-    *end = library;
-    library->next = NULL;
+    script_library_list_add(&all->list, library);
     return true;
+}
+
+static void libraries_drop(struct script_libraries *all)
+{
+    while (all->list.first)
+        library_drop(all, all->list.first);
 }
 
 void script_libraries_free(struct script_state *state)
 {
     if (!state->libraries)
         return;
-    while (state->libraries->first)
-        library_drop(state->libraries, &state->libraries->first);
+    libraries_drop(state->libraries);
     free(state->libraries);
 }
 
-static bool names_one_of(const struct script_library *first, const struct script_library *library)
+/* Returns true if one of the state's libraries has a function of that name, and list does not
+ * replace that library. */
+static bool stays_taken(const struct script_state *state, const struct script_library_list *list,
+                        struct slice name)
 {
-    struct slice name = function_library_name(library->source);
-    while (first && !slice_equal(function_library_name(first->source), name))
-        first = first->next;
-    return first != NULL;
-}
-
-/* Returns true if a function with the same name precedes f in the list of libraries. */
-static bool is_duplicate(const struct script_library *first, const struct script_function *f)
-{
-    for (;; first = first->next)
-        for (const struct script_function *other = first->functions; other; other = other->next)
-            if (other == f)
-                return false;
-            else if (slice_equal_word(function_name(f), other->compiled.script->text))
-                return true;
+    const struct script_function *old = script_function_find(state, name);
+    return old && !script_library_list_find(list, function_library_name(old->library->source));
 }
 
 const struct script_function *
-script_libraries_clash(struct call *c, const struct script_library *first, bool replace_all)
+script_libraries_clash(struct call *c, const struct script_library_list *list, bool replace_all)
 {
-    const struct script_state *state = c->worker->scripts;
-    for (const struct script_library *l = first; l; l = l->next)
-        for (const struct script_function *f = l->functions; f; f = f->next) {
-            const struct script_function *old =
-                replace_all ? NULL : script_function_find(state, function_name(f));
-            if ((old && !names_one_of(first, old->library)) || is_duplicate(first, f))
-                return f;
+    const struct script_function *clash = NULL;
+    struct chain_table earlier = {0};
+    for (const struct script_library *l = list->first; l && !clash; l = l->next)
+        for (struct script_function *f = l->functions; f && !clash; f = f->next) {
+            struct slice name = function_name(f);
+            if (function_find(&earlier, name) ||
+                (!replace_all && stays_taken(c->worker->scripts, list, name)))
+                clash = f;
+            MUST(chain_table_add(&earlier, &f->compiled.node));
             call_pace(c, 1);
         }
-    return NULL;
+    functions_unlist(&earlier);
+    return clash;
 }
 
-void script_libraries_adopt(struct script_state *state, struct script_library *first,
+void script_libraries_adopt(struct script_state *state, struct script_library_list *list,
                             bool replace_all)
 {
     struct script_libraries *all = state->libraries;
-    for (struct script_library **at = &all->first; *at;)
-        if (replace_all || names_one_of(first, *at))
-            library_drop(all, at);
-        else
-            at = &(*at)->next;
-    while (first) {
-        struct script_library *next = first->next;
-        (void)library_add(all, first); /* script_libraries_follow() adds what is missing */
-        first = next;
+    if (replace_all)
+        libraries_drop(all);
+    for (const struct script_library *l = list->first; l; l = l->next) {
+        struct script_library *old = script_library_find(state, function_library_name(l->source));
+        if (old)
+            library_drop(all, old);
     }
+    for (struct script_library *library; (library = script_library_list_take(list));)
+        (void)library_add(all, library); /* script_libraries_follow() adds what is missing */
 }
 
 /* ---- catching up with the node ---- */
@@ -372,40 +402,51 @@ bool script_libraries_are_current(const struct call *c)
            state->libraries->generation == functions_generation(c->worker->node->persistence);
 }
 
-static bool is_used(const struct functions_used *used, const struct function_library *source)
+static struct script_library *library_of(struct chain_node *n)
 {
-    for (uint32_t i = 0; i < used->count; i++)
-        if (used->libraries[i] == source)
-            return true;
-    return false;
+    return container_from(n, struct script_library, by_name);
 }
 
-static void deleted_drop(struct script_libraries *all, const struct functions_used *used)
+static void deleted_drop_named(struct script_libraries *all, uint64_t hash)
 {
-    for (struct script_library **at = &all->first; *at;)
-        if (is_used(used, (*at)->source))
-            at = &(*at)->next;
-        else
-            library_drop(all, at);
-    all->pruned_generation = used->generation;
+    struct chain_node *n = chain_first(&all->list.by_name, hash);
+    while (n && !is_removed(library_of(n)->source))
+        n = chain_next(n);
+    if (n)
+        library_drop(all, library_of(n));
+}
+
+static void deleted_drop(struct script_libraries *all, struct persistence_node *p)
+{
+    struct functions_removed removed;
+    all->pruned_generation = functions_generation(p);
+    if (functions_removals(p, &all->removals, &removed)) {
+        for (uint32_t i = 0; i < removed.count; i++)
+            deleted_drop_named(all, removed.hashes[i]);
+        return;
+    }
+    for (struct script_library *library = all->list.first, *next; library; library = next) {
+        next = library->next;
+        if (is_removed(library->source))
+            library_drop(all, library);
+    }
 }
 
 void script_libraries_prune(struct script_state *state, struct persistence_node *p)
 {
-    struct script_libraries *all = state->libraries;
-    struct functions_used used;
-    if (!all || all->pruned_generation == functions_generation(p) || !functions_use(p, &used))
-        return;
-    deleted_drop(all, &used);
-    functions_unuse(&used);
+    if (state->libraries && state->libraries->pruned_generation != functions_generation(p))
+        deleted_drop(state->libraries, p);
 }
 
-static bool is_compiled(const struct script_libraries *all, const struct function_library *source)
+/* Returns true if the library is neither compiled nor deleted. deleted_drop() sees each deletion
+ * only once, so add the library without yielding after this check. */
+static bool is_wanted(const struct script_libraries *all, const struct function_library *source)
 {
-    const struct script_library *l = all->first;
-    while (l && l->source != source)
-        l = l->next;
-    return l != NULL;
+    uint64_t hash = key_hash(function_library_name(source));
+    struct chain_node *n = chain_first(&all->list.by_name, hash);
+    while (n && library_of(n)->source != source)
+        n = chain_next(n);
+    return !n && !is_removed(source);
 }
 
 static void log_unusable(struct function_library *source, const char *error)
@@ -416,6 +457,15 @@ static void log_unusable(struct function_library *source, const char *error)
                     "functions cannot be called; replace it with FUNCTION LOAD REPLACE.",
                     (int)(name.len < 128 ? name.len : 128), (const char *)name.data,
                     log_user_data(error));
+}
+
+static const struct script_function *library_clash(struct call *c, struct script_library *library)
+{
+    struct script_library_list alone = {0};
+    script_library_list_add(&alone, library);
+    const struct script_function *clash = script_libraries_clash(c, &alone, false);
+    script_library_list_remove(&alone, library);
+    return clash;
 }
 
 /* Compiles and adds a library of the node; one that fails to compile is added without functions.
@@ -429,8 +479,7 @@ static bool library_import(struct call *c, struct function_library *source)
     struct script_library *library = script_library_compile(c, source, error, false);
     if (!library && state->heap_failures != failures)
         return false;
-    const struct script_function *clash =
-        library ? script_libraries_clash(c, library, false) : NULL;
+    const struct script_function *clash = library ? library_clash(c, library) : NULL;
     if (clash) {
         snprintf(error, sizeof(error), "Function %s already exists", clash->compiled.script->text);
         script_library_free(library);
@@ -441,8 +490,8 @@ static bool library_import(struct call *c, struct function_library *source)
             log_unusable(source, error);
         library = library_new(state, source);
     }
-    if (library && is_compiled(state->libraries, source)) {
-        script_library_free(library); /* another call added it while this one had yielded */
+    if (library && !is_wanted(state->libraries, source)) {
+        script_library_free(library); /* it was added or deleted while this call had yielded */
         return true;
     }
     return library && library_add(state->libraries, library);
@@ -457,13 +506,18 @@ bool script_libraries_follow(struct call *c)
     if (!state->libraries)
         return false;
     struct script_libraries *all = state->libraries;
+    struct persistence_node *p = c->worker->node->persistence;
     while (!script_libraries_are_current(c)) {
-        if (!functions_use(c->worker->node->persistence, &used))
+        if (!functions_use_newer(p, all->additions, &used))
             return false;
-        deleted_drop(all, &used);
+        deleted_drop(all, p);
         bool good = true;
-        for (uint32_t i = 0; good && i < used.count; i++)
-            good = is_compiled(all, used.libraries[i]) || library_import(c, used.libraries[i]);
+        for (uint32_t i = 0; good && i < used.count; i++) {
+            struct function_library *source = used.libraries[i];
+            good = !is_wanted(all, source) || library_import(c, source);
+            if (good && source->number > all->additions)
+                all->additions = source->number;
+        }
         if (good)
             all->generation = used.generation;
         functions_unuse(&used);
@@ -508,8 +562,7 @@ void script_libraries_inspect(struct function_library *first, bool brief)
         w->scripts->libraries = &inspector->libraries;
         for (; first; first = next_new(first->next))
             (void)library_import(&call, first);
-        while (inspector->libraries.first)
-            library_drop(&inspector->libraries, &inspector->libraries.first);
+        libraries_drop(&inspector->libraries);
         w->scripts->libraries = NULL;
     }
     script_state_free(w->scripts);

@@ -1,7 +1,8 @@
 /* One lcore's compiled copies of the function libraries.
  *
  * The node stores the source code (persistence/functions.h). Each lcore compiles it when it first
- * needs a function, and catches up whenever the node's libraries have changed. Compiling a library
+ * needs a function, and catches up whenever the node's libraries have changed, with work in
+ * proportion to the changes. Compiling a library
  * runs its top-level code, which can do little but register functions (function_env.h). A library
  * from a file or a primary that fails to compile is kept without functions, and logged once.
  *
@@ -9,6 +10,7 @@
 #pragma once
 #include "command.h"
 #include "rdb_load.h"
+#include "script_library_list.h"
 #include "script_state.h"
 
 struct persistence_node;
@@ -24,10 +26,13 @@ struct script_function {
 };
 
 struct script_library {
-    struct script_library *next;
+    struct script_library *next, *previous; /* script_library_list.h */
+    struct chain_node by_name;
     struct script_state *state;
     struct function_library *source;   /* holds a reference */
     struct script_function *functions; /* in registration order */
+    struct script_function *last_function;
+    struct chain_table *registered; /* its functions by name, only while it is loading */
     uint32_t count;
     uint64_t steps; /* Lua instructions executed while loading */
 };
@@ -44,7 +49,11 @@ void script_libraries_prune(struct script_state *state, struct persistence_node 
 struct script_function *script_function_find(const struct script_state *state, struct slice name);
 struct script_library *script_library_find(const struct script_state *state, struct slice name);
 const struct script_library *script_libraries_first(const struct script_state *state);
+uint32_t script_libraries_count(const struct script_state *state);
 uint32_t script_functions_count(const struct script_state *state);
+/* Returns the enum script_flags of the node's function of that name, or SCRIPT_PLAIN if it is not
+ * known. The lcore's libraries need not be current. */
+uint32_t script_function_flags(const struct call *c, struct slice name);
 
 /* ---- for FUNCTION LOAD and RESTORE, which hold the whole keyspace ---- */
 #define SCRIPT_LIBRARY_ERROR_SIZE 512
@@ -54,13 +63,13 @@ uint32_t script_functions_count(const struct script_state *state);
 struct script_library *script_library_compile(struct call *c, struct function_library *source,
                                               char error[SCRIPT_LIBRARY_ERROR_SIZE], bool is_new);
 void script_library_free(struct script_library *library);
-/* Returns the first function in the list `first` whose name is already taken, or NULL. It checks
+/* Returns the first function in the list whose name is already taken, or NULL. It checks
  * the list itself and those of the state's libraries that the list does not replace. replace_all:
  * the list replaces all of them, not only those with the same name. */
 const struct script_function *
-script_libraries_clash(struct call *c, const struct script_library *first, bool replace_all);
+script_libraries_clash(struct call *c, const struct script_library_list *list, bool replace_all);
 /* Transfers the list to the state, and frees the libraries that it replaces. */
-void script_libraries_adopt(struct script_state *state, struct script_library *first,
+void script_libraries_adopt(struct script_state *state, struct script_library_list *list,
                             bool replace_all);
 
 /* ---- for redis.register_function() ---- */
@@ -70,8 +79,8 @@ struct script_function_spec {
     uint32_t flags; /* enum script_flags */
     int function;   /* registry reference; the library owns it once the function is added */
 };
-/* Finds a function of the library by its exact, case-sensitive name. Returns NULL if there is
- * none. */
+/* Finds a function of the loading library by its exact, case-sensitive name. Returns NULL if there
+ * is none. */
 const struct script_function *script_library_function(const struct script_library *library,
                                                       struct slice name);
 /* Adds a function to the library. Returns false if out of memory. */

@@ -132,14 +132,10 @@ static void show_running(void *arg, const struct script_running *r)
 
 void cmd_function_stats(struct call *c)
 {
-    uint32_t libraries = 0;
     if (!script_libraries_are_current(c) && call_is_long(c, UINT64_MAX))
         return;
     if (!call_libraries_follow(c))
         return;
-    const struct script_library *l = script_libraries_first(c->worker->scripts);
-    for (; l; l = l->next)
-        libraries++;
     if (!script_running_show(c->worker->node, show_running, c)) {
         if (atomic_load_explicit(&c->worker->node->exec->busy_scripts, memory_order_relaxed) > 0) {
             reply_error(c->reply, "BUSY Redis is busy running a script. You can only call SCRIPT "
@@ -155,7 +151,7 @@ void cmd_function_stats(struct call *c)
     reply_bulk_str(c->reply, "LUA");
     reply_map(c->reply, 2);
     reply_bulk_str(c->reply, "libraries_count");
-    reply_i64(c->reply, libraries);
+    reply_i64(c->reply, script_libraries_count(c->worker->scripts));
     reply_bulk_str(c->reply, "functions_count");
     reply_i64(c->reply, script_functions_count(c->worker->scripts));
 }

@@ -19,26 +19,15 @@ static int printed_len(struct slice s)
 /* The libraries to install: their sources, and the list of those compiled so far. */
 struct incoming {
     struct function_library *sources;
-    struct script_library *first, **end;
+    struct script_library_list compiled;
     bool replace_all /* FLUSH */, replace /* REPLACE: only those of the same name */;
 };
 
 static void incoming_free(struct incoming *incoming)
 {
-    while (incoming->first) {
-        struct script_library *next = incoming->first->next;
-        script_library_free(incoming->first);
-        incoming->first = next;
-    }
+    while (incoming->compiled.first)
+        script_library_free(script_library_list_take(&incoming->compiled));
     function_libraries_free(incoming->sources);
-}
-
-static bool is_duplicate(const struct incoming *incoming, struct slice name)
-{
-    const struct script_library *l = incoming->first;
-    while (l && !slice_equal(function_library_name(l->source), name))
-        l = l->next;
-    return l != NULL;
 }
 
 static bool compile(struct call *c, struct incoming *incoming)
@@ -46,7 +35,7 @@ static bool compile(struct call *c, struct incoming *incoming)
     char error[SCRIPT_LIBRARY_ERROR_SIZE];
     for (struct function_library *f = incoming->sources; f; f = f->next) {
         struct slice name = function_library_name(f);
-        if (is_duplicate(incoming, name)) {
+        if (script_library_list_find(&incoming->compiled, name)) {
             reply_errorf(c->reply, "ERR Library '%.*s' already exists", printed_len(name),
                          (const char *)name.data);
             return false;
@@ -56,8 +45,7 @@ static bool compile(struct call *c, struct incoming *incoming)
             reply_errorf(c->reply, "ERR %s", error);
             return false;
         }
-        *incoming->end = library;
-        incoming->end = &library->next;
+        script_library_list_add(&incoming->compiled, library);
     }
     return true;
 }
@@ -67,7 +55,7 @@ static bool compile(struct call *c, struct incoming *incoming)
 static bool fits(struct call *c, const struct incoming *incoming)
 {
     const struct script_state *state = c->worker->scripts;
-    for (const struct script_library *l = incoming->first; l && !incoming->replace_all;
+    for (const struct script_library *l = incoming->compiled.first; l && !incoming->replace_all;
          l = l->next) {
         struct slice name = function_library_name(l->source);
         if (!incoming->replace && script_library_find(state, name)) {
@@ -77,7 +65,7 @@ static bool fits(struct call *c, const struct incoming *incoming)
         }
     }
     const struct script_function *clash =
-        script_libraries_clash(c, incoming->first, incoming->replace_all);
+        script_libraries_clash(c, &incoming->compiled, incoming->replace_all);
     if (clash)
         reply_errorf(c->reply, "ERR Function %s already exists", clash->compiled.script->text);
     return !clash;
@@ -87,14 +75,13 @@ static bool fits(struct call *c, const struct incoming *incoming)
  * with an error. */
 static bool install(struct call *c, struct incoming *incoming)
 {
-    incoming->end = &incoming->first;
     if (!compile(c, incoming) || !fits(c, incoming)) {
         incoming_free(incoming);
         return false;
     }
     call_says_always(c); /* before FUNCTION DUMP, which takes no claim, can see the change */
     functions_put(c->worker->node->persistence, incoming->sources, incoming->replace_all);
-    script_libraries_adopt(c->worker->scripts, incoming->first, incoming->replace_all);
+    script_libraries_adopt(c->worker->scripts, &incoming->compiled, incoming->replace_all);
     (void)script_libraries_follow(c); /* normally only updates the generation */
     return true;
 }

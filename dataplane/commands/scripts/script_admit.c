@@ -3,7 +3,6 @@
 #include "aof.h"
 #include "config.h"
 #include "eval.h"
-#include "functions.h"
 #include "handler.h"
 #include "script_header.h"
 #include "script_libraries.h"
@@ -25,14 +24,8 @@ static const struct compiled_script *compiled_here(const struct call *c, struct 
 static uint32_t declared_flags(const struct call *c)
 {
     struct slice name = c->argv[1];
-    if (c->command->role == ROLE_FCALL) {
-        uint32_t flags = SCRIPT_PLAIN;
-        if (script_libraries_are_current(c)) {
-            const struct script_function *f = script_function_find(c->worker->scripts, name);
-            return f ? f->compiled.script->flags : SCRIPT_PLAIN;
-        }
-        return functions_flags(c->worker->node->persistence, name, &flags) ? flags : SCRIPT_PLAIN;
-    }
+    if (c->command->role == ROLE_FCALL)
+        return script_function_flags(c, name);
     if (c->command->role == ROLE_EVALSHA) {
         const struct compiled_script *compiled = compiled_here(c, name);
         if (likely_true(compiled != NULL))

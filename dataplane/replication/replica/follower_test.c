@@ -191,7 +191,7 @@ static void test_functions_are_kept(void **state)
     feed("*3\r\n$8\r\nFUNCTION\r\n$4\r\nLOAD\r\n$14\r\n#!lua name=a\nx\r\n" SET_A_B);
     assert_int_equal(gone, 0);
     assert_int_equal(applied(), 27 + 49 + 27);
-    struct function_library *functions = test_node_shared(node)->persistence->functions;
+    struct function_library *functions = test_node_shared(node)->persistence->functions.first;
     assert_non_null(functions);
     assert_memory_equal(functions->code, "#!lua name=a\nx", functions->len);
 }

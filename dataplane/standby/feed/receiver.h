@@ -3,12 +3,13 @@
  * and the AOF. */
 #pragma once
 #include "feed_link.h"
+#include "function_set.h"
 #include "partial_file.h"
 
 struct receiver_functions {
-    struct function_library *known; /* the source has these */
+    struct function_set known; /* the source has these */
     /* It may have these: Redis does not repeat its libraries when a feed resumes. */
-    struct function_library *possible;
+    struct function_set possible;
     struct hash_slot_set slots;
     bool is_unproved; /* the feed has started with unproved slots */
     struct receiver *next;

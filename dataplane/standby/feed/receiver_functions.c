@@ -8,7 +8,7 @@
 
 #define WORD slice_str
 #define LISTED_EACH(r) for (const struct receiver *r = listed.first; r; r = r->functions.next)
-#define LIBRARIES_EACH(f, first) for (const struct function_library *f = first; f; f = f->next)
+#define LIBRARIES_EACH(f, set) for (const struct function_library *f = (set).first; f; f = f->next)
 
 /* The node's receivers whose lists are at a mark, in the order of their first slots. A receiver
  * leaves before it changes its lists. Any lcore, under the mutex. */
@@ -71,7 +71,7 @@ void receiver_functions_open(struct receiver *r)
         feed_out_of_memory(&r->link);
     r->functions.is_unproved = slots_any(&r->save.unproved);
     pthread_mutex_lock(&listed.lock);
-    listed.is_unproved |= r->functions.is_unproved && r->functions.possible;
+    listed.is_unproved |= r->functions.is_unproved && r->functions.possible.first;
     pthread_mutex_unlock(&listed.lock);
 }
 
@@ -79,7 +79,7 @@ void receiver_functions_take(struct receiver *r, const struct resp_command *m)
 {
     list_leave(r);
     if (functions_apply(&r->functions.known, m->argv, m->argc) &&
-        (!r->functions.possible || functions_apply(&r->functions.possible, m->argv, m->argc)))
+        (!r->functions.possible.first || functions_apply(&r->functions.possible, m->argv, m->argc)))
         return;
     if (errno == ENOMEM)
         feed_out_of_memory(&r->link);
@@ -90,8 +90,8 @@ void receiver_functions_take(struct receiver *r, const struct resp_command *m)
 void receiver_functions_close(struct receiver *r)
 {
     list_leave(r);
-    function_libraries_free(r->functions.known);
-    function_libraries_free(r->functions.possible);
+    function_set_clear(&r->functions.known);
+    function_set_clear(&r->functions.possible);
 }
 
 /* ---- merging; the static functions need the mutex ---- */
@@ -99,19 +99,13 @@ void receiver_functions_close(struct receiver *r)
 /* Returns the first source's library of the same name, or NULL. */
 static const struct function_library *listed_find(const struct function_library *like, bool known)
 {
-    LISTED_EACH (r)
-        LIBRARIES_EACH (f, known ? r->functions.known : r->functions.possible)
-            if (slice_equal(function_library_name(f), function_library_name(like)))
-                return f;
+    LISTED_EACH (r) {
+        const struct function_library *f = function_set_find(
+            known ? &r->functions.known : &r->functions.possible, function_library_name(like));
+        if (f)
+            return f;
+    }
     return NULL;
-}
-
-static bool is_installed(const struct functions_used *used, const struct function_library *f)
-{
-    for (uint32_t i = 0; i < used->count; i++)
-        if (slice_equal(code_of(used->libraries[i]), code_of(f)))
-            return true;
-    return false;
 }
 
 static bool all_are_listed(const struct worker *w)
@@ -164,24 +158,18 @@ static void merge_queue(struct receiver *r)
     }
     LISTED_EACH (source)
         LIBRARIES_EACH (f, source->functions.known)
-            if (!is_installed(&used, f) && listed_find(f, true) == f)
+            if (!functions_have(w->node->persistence, f) && listed_find(f, true) == f)
                 change_queue(r, f, true);
     functions_unuse(&used);
 }
 
 static bool conflict_find(struct receiver *r)
 {
-    struct functions_used used;
     const struct function_library *missing = NULL;
-    if (!functions_use(r->link.export.worker->node->persistence, &used)) {
-        feed_out_of_memory(&r->link);
-        return listed.conflict;
-    }
     LISTED_EACH (source)
         LIBRARIES_EACH (f, source->functions.known)
-            if (!is_installed(&used, f))
+            if (!functions_have(r->link.export.worker->node->persistence, f))
                 missing = f;
-    functions_unuse(&used);
     if (missing && !listed.conflict)
         log_warning("Cannot install the source's function library '%.100s': it conflicts with a "
                     "library of another source shard, or does not compile here",
@@ -193,7 +181,7 @@ static bool conflict_find(struct receiver *r)
 static bool unproved_are_merged(const struct worker *w)
 {
     LISTED_EACH (r)
-        if (r->functions.is_unproved && r->functions.possible)
+        if (r->functions.is_unproved && r->functions.possible.first)
             return false;
     return !listed.merger && !listed.changed && all_are_listed(w);
 }
