@@ -155,6 +155,16 @@ static int64_t log_now_ms(void)
     return now.tv_sec * 1000 + now.tv_nsec / 1000000;
 }
 
+/* A server on which AUTH is renamed repeats the password in its error reply, and every kind of link
+ * logs such a reply. */
+static void password_cut(char *text)
+{
+    static const char error[] = "unknown command 'AUTH'";
+    char *at = strstr(text, error);
+    if (at)
+        at[strlen(error)] = '\0';
+}
+
 static void entry_fill(struct log_entry *entry, enum log_level level, const char *format,
                        va_list args)
 {
@@ -163,6 +173,7 @@ static void entry_fill(struct log_entry *entry, enum log_level level, const char
     int len = vsnprintf(entry->text, sizeof(entry->text), format, args);
     if (len < 0)
         entry->text[0] = '\0';
+    password_cut(entry->text);
 }
 
 static struct log_record record_make(int64_t time_ms, enum log_level level, struct slice text)

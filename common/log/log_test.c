@@ -337,11 +337,21 @@ static void test_full_ring_refuses(void **state)
     assert_null(log_ring_push_begin(&ring));
 }
 
+static void test_a_password_that_a_peer_repeats_is_cut(void **state)
+{
+    open_log(LOG_LEVEL_NOTICE);
+    log_warning("Refused: %s", "ERR unknown command 'AUTH', with args beginning with: 'hunter2' ");
+    log_close();
+    read_log();
+    assert_non_null(strstr(text, "# Refused: ERR unknown command 'AUTH'\n"));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_line_looks_like_redis),
         cmocka_unit_test(test_levels),
+        cmocka_unit_test(test_a_password_that_a_peer_repeats_is_cut),
         cmocka_unit_test(test_one_call_is_one_line),
         cmocka_unit_test(test_bytes_of_peers_are_escaped),
         cmocka_unit_test(test_open_failure_keeps_the_log),

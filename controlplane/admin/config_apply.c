@@ -233,6 +233,12 @@ static const char *set_refusal(const struct slice *words, uint32_t at, bool loca
     return set_name_is_given_before(words, at) ? "duplicate parameter" : NULL;
 }
 
+static bool is_secret(struct slice name)
+{
+    int index = config_option_find(name);
+    return index >= 0 && config_option_flags(index) & SECRET;
+}
+
 /* Redis looks at all names first: an unknown one is told before any other mistake. A directive of
  * Redis that this node lacks is accepted, or refused with the reason, as in a file. More names than
  * there are directives hold a repeated one, so there is no need to look further. */
@@ -243,9 +249,10 @@ static bool set_check_names(const struct slice *words, uint32_t word_count, bool
         word_count = enough;
     char text[CONFIG_ERROR_SIZE];
     for (uint32_t i = 0; i < word_count; i += 2) {
-        struct slice name = words[i];
-        if (config_option_find(name) < 0 &&
-            redis_directive_judge(name, &words[i + 1], 1, text) == REDIS_DIRECTIVE_NOT)
+        /* After a secret, an unknown name may be the rest of an unquoted password. */
+        struct slice name = i > 0 && is_secret(words[i - 2]) ? slice_str("(redacted)") : words[i];
+        if (config_option_find(words[i]) < 0 &&
+            redis_directive_judge(words[i], &words[i + 1], 1, text) == REDIS_DIRECTIVE_NOT)
             return refuse(err, "ERR Unknown option or number of arguments for CONFIG SET - '%.*s'",
                           (int)(name.len < NAME_SHOWN ? name.len : NAME_SHOWN),
                           (const char *)name.data);
@@ -275,9 +282,8 @@ static void set_log(const struct config *next, const struct config *before,
         (void)config_clamp(words[i], words[i + 1], warning);
         if (warning[0] != '\0')
             log_warning("%s", warning);
-        bool secret = (config_option_flags(config_option_find(words[i])) & SECRET) != 0;
         log_verbose("CONFIG SET %s %s", LOG_BYTES(words[i]),
-                    secret ? "(not logged)" : log_user_data(LOG_BYTES(words[i + 1])));
+                    is_secret(words[i]) ? "(not logged)" : log_user_data(LOG_BYTES(words[i + 1])));
     }
 }
 

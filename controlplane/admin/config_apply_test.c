@@ -95,6 +95,8 @@ static void test_refusals(void **state)
     expect_refused("timeout", "ERR syntax error");
     expect_refused("timeout|1|2", "ERR syntax error");
     expect_refused("nope|1", "ERR Unknown option or number of arguments for CONFIG SET - 'nope'");
+    expect_refused("masterauth|my|secret|phrase",
+                   "ERR Unknown option or number of arguments for CONFIG SET - '(redacted)'");
     expect_refused("daemonize|yes|nope|4|nope2|4",
                    "ERR Unknown option or number of arguments for CONFIG SET - 'nope'");
     expect_refused("Daemonize|yes", FAILED("Daemonize", "can't set immutable config"));

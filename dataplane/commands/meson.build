@@ -78,7 +78,8 @@ command_tests = {
   'server': ['capture', 'databases', 'defrag', 'replica_role', 'replica_wait', 'replication', 'restore_confirm', 'server', 'slot_stats', 'swapdb'],
   'scripts': ['bad_script', 'eval', 'function', 'script_eviction', 'script_isolation', 'script_level',
     'script_memory', 'script_rerun', 'script_rollback', 'script_slot', 'script_time', 'script_undo', 'short_script'],
-  'sessions': ['acl', 'client', 'client_filter', 'client_memory', 'client_attrs', 'fanout', 'pubsub', 'maint_notifications', 'tracking', 'transactions'],
+  'sessions': ['acl', 'client', 'client_filter', 'client_memory', 'client_attrs', 'fanout', 'pubsub', 'maint_notifications', 'passwords', 'tracking',
+    'transactions'],
 }
 foreach room, names : command_tests
   foreach name : names

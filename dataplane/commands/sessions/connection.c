@@ -165,6 +165,19 @@ static bool hello_apply(struct call *c, struct hello_options options)
     return !row || log_in(c, users, row);
 }
 
+/* An unknown word after AUTH may be a part of the password. */
+static void hello_reply_syntax(struct call *c, uint32_t at)
+{
+    struct slice word = c->argv[at];
+    bool is_option = slice_equal_word(word, "auth") || slice_equal_word(word, "setname");
+    for (uint32_t i = 2; i < at && !is_option; i++) {
+        if (slice_equal_word(c->argv[i], "auth"))
+            word = slice_str("(redacted)");
+    }
+    reply_errorf(c->reply, "ERR Syntax error in HELLO option '%.*s'",
+                 word.len < 128 ? (int)word.len : 128, (const char *)word.data);
+}
+
 static bool hello_options(struct call *c)
 {
     struct hello_options options = {0};
@@ -178,9 +191,7 @@ static bool hello_options(struct call *c)
             if (!client_attr_check(c, CLIENT_NAMES, *options.name))
                 return false;
         } else {
-            reply_errorf(c->reply, "ERR Syntax error in HELLO option '%.*s'",
-                         c->argv[i].len < 128 ? (int)c->argv[i].len : 128,
-                         (const char *)c->argv[i].data);
+            hello_reply_syntax(c, i);
             return false;
         }
     }

@@ -21,6 +21,17 @@ static void upper_case(const char *name, char *to, size_t size)
     to[i] = '\0';
 }
 
+/* rename-command can make these commands unknown, while clients still send them passwords. */
+static bool may_carry_secret(struct slice name)
+{
+    static const char *const names[] = {"auth", "hello", "migrate", "acl", "config", "command"};
+    for (size_t i = 0; i < count_of(names); i++) {
+        if (slice_equal_word(name, names[i]))
+            return true;
+    }
+    return false;
+}
+
 void command_unknown_text(const struct call *c, char text[COMMAND_UNKNOWN_SIZE])
 {
     char name[32], args[ERROR_ARGS_MAX + 8] = "";
@@ -31,7 +42,8 @@ void command_unknown_text(const struct call *c, char text[COMMAND_UNKNOWN_SIZE])
         return;
     }
     size_t used = 0;
-    for (uint32_t i = 1; i < c->argc && used < ERROR_ARGS_MAX; i++)
+    uint32_t shown = may_carry_secret(c->argv[0]) ? 1 : c->argc;
+    for (uint32_t i = 1; i < shown && used < ERROR_ARGS_MAX; i++)
         used += (size_t)snprintf(args + used, sizeof(args) - used, "'%.*s' ",
                                  text_length(c->argv[i], ERROR_ARGS_MAX - used),
                                  (const char *)c->argv[i].data);

@@ -2,78 +2,141 @@
 #include <string.h>
 #include "config.h"
 
-static void redact(struct slice room[REDACT_ARGS_MAX], uint32_t index)
+/* Each redactor changes a command's arguments in place. */
+typedef void redactor(struct slice *argv, uint32_t argc);
+
+static void redact_range(struct slice *argv, uint32_t argc, uint32_t from, uint32_t count)
 {
-    if (index < REDACT_ARGS_MAX)
-        room[index] = slice_str("(redacted)");
+    for (uint32_t i = from; i < argc && i - from < count; i++)
+        argv[i] = slice_str("(redacted)");
 }
 
-/* HELLO 3 AUTH user password SETNAME name. */
-static void redact_hello(const struct slice *argv, uint32_t argc, struct slice *room)
+static void redact_rest(struct slice *argv, uint32_t argc, uint32_t from)
 {
-    for (uint32_t i = 2; i < argc; i++) {
-        if (slice_equal_word(argv[i], "setname")) {
-            i++;
-        } else if (slice_equal_word(argv[i], "auth") && i + 2 < argc) {
-            redact(room, i + 1);
-            redact(room, i + 2);
+    redact_range(argv, argc, from, argc);
+}
+
+static void redact_auth(struct slice *argv, uint32_t argc)
+{
+    redact_rest(argv, argc, 1);
+}
+
+static void redact_user(struct slice *argv, uint32_t argc)
+{
+    redact_rest(argv, argc, 2);
+}
+
+/* HELLO [protocol [AUTH user password] [SETNAME name]] */
+static void redact_hello(struct slice *argv, uint32_t argc)
+{
+    bool has_protocol = argc > 1 && argv[1].len == 1;
+    uint32_t i = 1 + has_protocol;
+    while (i < argc) {
+        if (slice_equal_word(argv[i], "auth")) {
+            redact_range(argv, argc, i + 1, 2);
+            i += 3;
+        } else if (slice_equal_word(argv[i], "setname")) {
             i += 2;
+        } else {
+            break;
+        }
+    }
+    redact_rest(argv, argc, i);
+}
+
+/* MIGRATE host port key db timeout [COPY] [REPLACE] [AUTH password | AUTH2 user password]
+ * [KEYS key ...]. A misplaced AUTH hides two arguments, because one may be a user's name. */
+static void redact_migrate(struct slice *argv, uint32_t argc)
+{
+    constexpr uint32_t FIRST_OPTION = 6;
+    bool in_keys = false;
+    for (uint32_t i = 1; i < argc; i++) {
+        bool is_option = i >= FIRST_OPTION && !in_keys, auth = slice_equal_word(argv[i], "auth");
+        if (auth || slice_equal_word(argv[i], "auth2")) {
+            uint32_t count = auth && is_option ? 1 : 2;
+            redact_range(argv, argc, i + 1, count);
+            i += count;
+        } else if (is_option && slice_equal_word(argv[i], "keys")) {
+            in_keys = true;
+        } else if (is_option && !slice_equal_word(argv[i], "copy") &&
+                   !slice_equal_word(argv[i], "replace")) {
+            redact_rest(argv, argc, i);
+            return;
         }
     }
 }
 
-/* MIGRATE host port key db timeout [COPY] [AUTH password | AUTH2 user password] [KEYS …]. */
-static void redact_migrate(const struct slice *argv, uint32_t argc, struct slice *room)
+/* CONFIG SET name value [name value ...]. An unknown name may be a misspelt secret directive, or a
+ * misplaced password. */
+static void redact_config(struct slice *argv, uint32_t argc)
 {
-    for (uint32_t i = 6; i < argc && !slice_equal_word(argv[i], "keys"); i++) {
-        bool with_user = slice_equal_word(argv[i], "auth2");
-        if (!with_user && !slice_equal_word(argv[i], "auth"))
-            continue;
-        for (uint32_t secret = i + 1; secret <= i + 1 + with_user && secret < argc; secret++)
-            redact(room, secret);
-        i += 1 + with_user;
-    }
-}
-
-static void redact_config(const struct slice *argv, uint32_t argc, struct slice *room)
-{
-    for (uint32_t i = 2; i + 1 < argc; i += 2) {
+    for (uint32_t i = 2; i < argc; i += 2) {
         int option = config_option_find(argv[i]);
-        /* The node refuses Valkey's second certificate, but the password is a real one. */
-        if (option >= 0 ? config_option_flags(option) & SECRET
-                        : slice_equal_word(argv[i], "tls-alt-key-file-pass"))
-            redact(room, i + 1);
+        if (option < 0) {
+            redact_rest(argv, argc, i);
+            return;
+        }
+        if (config_option_flags(option) & SECRET)
+            redact_range(argv, argc, i + 1, 1);
     }
 }
 
-/* Returns true if all arguments of this ACL subcommand are redacted. */
-static bool names_users(const struct command *cmd)
+/* ACL DRYRUN user command [argument ...] */
+static void redact_dryrun(struct slice *argv, uint32_t argc)
 {
-    const char *name = cmd->full_name;
-    return strcmp(name, "acl|setuser") == 0 || strcmp(name, "acl|getuser") == 0 ||
-           strcmp(name, "acl|deluser") == 0;
+    redact_rest(argv, argc, argc > 3 && command_lookup_called(argv[3]) ? 4 : 3);
+}
+
+static redactor *redactor_of(const struct command *cmd, const struct slice *argv, uint32_t argc);
+
+/* COMMAND GETKEYS command [argument ...]. Returns the redactor of that command, or nullptr. */
+static redactor *inner_redactor(const struct slice *argv, uint32_t argc)
+{
+    const struct command *cmd = argc > 2 ? command_lookup_called(argv[2]) : nullptr;
+    if (cmd && cmd->subcommands && argc > 3)
+        cmd = command_sub_lookup(cmd, argv[3]);
+    return cmd ? redactor_of(cmd, argv + 2, argc - 2) : nullptr;
+}
+
+static void redact_getkeys(struct slice *argv, uint32_t argc)
+{
+    inner_redactor(argv, argc)(argv + 2, argc - 2);
+}
+
+static redactor *redactor_of(const struct command *cmd, const struct slice *argv, uint32_t argc)
+{
+    static const struct {
+        const char *name;
+        redactor *redact;
+    } rows[] = {
+        {"auth", redact_auth},
+        {"hello", redact_hello},
+        {"migrate", redact_migrate},
+        {"config|set", redact_config},
+        {"acl|setuser", redact_user},
+        {"acl|getuser", redact_user},
+        {"acl|deluser", redact_user},
+        {"acl|dryrun", redact_dryrun},
+        {"command|getkeys", redact_getkeys},
+        {"command|getkeysandflags", redact_getkeys},
+    };
+    for (size_t i = 0; i < count_of(rows); i++) {
+        if (strcmp(cmd->full_name, rows[i].name) != 0)
+            continue;
+        bool is_needed = rows[i].redact != redact_getkeys || inner_redactor(argv, argc);
+        return is_needed ? rows[i].redact : nullptr;
+    }
+    return nullptr;
 }
 
 const struct slice *redact_secrets(const struct command *cmd, const struct slice *argv,
                                    uint32_t argc, struct slice room[REDACT_ARGS_MAX])
 {
-    bool auth = strcmp(cmd->full_name, "auth") == 0;
-    bool hello = strcmp(cmd->full_name, "hello") == 0;
-    bool migrate = strcmp(cmd->full_name, "migrate") == 0;
-    bool user = names_users(cmd);
-    /* ACL DRYRUN user AUTH password: whatever the command, its arguments. */
-    bool dryrun = strcmp(cmd->full_name, "acl|dryrun") == 0;
-    if (!auth && !hello && !migrate && !user && !dryrun &&
-        strcmp(cmd->full_name, "config|set") != 0)
+    uint32_t shown = argc < REDACT_ARGS_MAX ? argc : REDACT_ARGS_MAX;
+    redactor *redact = redactor_of(cmd, argv, shown);
+    if (!redact)
         return argv;
-    memcpy(room, argv, (argc < REDACT_ARGS_MAX ? argc : REDACT_ARGS_MAX) * sizeof(*argv));
-    if (hello)
-        redact_hello(argv, argc, room);
-    else if (migrate)
-        redact_migrate(argv, argc, room);
-    else if (!auth && !user && !dryrun)
-        redact_config(argv, argc, room);
-    for (uint32_t i = dryrun ? 4 : user ? 2 : 1; (auth || user || dryrun) && i < argc; i++)
-        redact(room, i);
+    memcpy(room, argv, shown * sizeof(*argv));
+    redact(room, shown);
     return room;
 }
