@@ -217,33 +217,6 @@ bool config_rename_next(const char **at, struct slice *from, struct slice *to)
     return true;
 }
 
-/* ---- user ---- */
-
-bool config_user_add(struct config *config, const struct slice *words, int word_count,
-                     char err[CONFIG_ERROR_SIZE])
-{
-    size_t len = strlen(config->users), more = 2;
-    bool valid = word_count > 0 && words[0].len > 0;
-    for (int i = 0; i < word_count && valid; i++) {
-        more += words[i].len + 1;
-        valid = words[i].len == 0 || (!memchr(words[i].data, '\n', words[i].len) &&
-                                      !memchr(words[i].data, '\0', words[i].len));
-    }
-    if (!valid) {
-        snprintf(err, CONFIG_ERROR_SIZE,
-                 "user takes a name and rules, which must not contain newlines or NUL bytes");
-        return false;
-    }
-    config->users = must_realloc(config->users, len + more);
-    for (int i = 0; i < word_count; i++) {
-        if (words[i].len > 0)
-            len += (size_t)sprintf(config->users + len, "%.*s\n", (int)words[i].len,
-                                   (const char *)words[i].data);
-    }
-    strcpy(config->users + len, "\n");
-    return true;
-}
-
 /* ---- save ---- */
 
 bool save_point_next(const char **at, struct save_point *point)

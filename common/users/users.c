@@ -5,6 +5,7 @@
 #include "retired.h"
 #include "rules_private.h"
 #include "text.h"
+#include "users_private.h"
 
 _Atomic(uint32_t) users_version;
 /* The table before the first publication: the default user is unrestricted. It has no selectors, so
@@ -122,6 +123,16 @@ static void leftovers_free(void *leftovers)
 
 /* ---- the writer ---- */
 
+bool users_memory_suffices(size_t rules_bytes, uint32_t rows)
+{
+    /* The worst case is a list of empty selectors. */
+    constexpr size_t COMPILED_BYTES_PER_BYTE = 256;
+    /* A table that doubles, and the leftovers of the old one. */
+    constexpr size_t BYTES_PER_ROW = 4 * sizeof(struct users_row);
+    return reserve_can_map(COMPILED_BYTES_PER_BYTE * rules_bytes + BYTES_PER_ROW * rows +
+                           RESERVE_LAST_HEADROOM / 2);
+}
+
 /* Makes password the only password. An empty one means nopass. */
 static void password_only(struct rules *rules, struct slice password)
 {
@@ -187,6 +198,14 @@ static uint32_t row_take(struct users **draft)
     return row;
 }
 
+static void row_fill(struct users *draft, uint32_t index, struct slice name, struct rules *rules)
+{
+    rules->quota = quota_for(&rules->limits, NULL);
+    char *copy = text_copy(name.data, name.len);
+    draft->rows[index] = (struct users_row){
+        .name = slice_from(copy, name.len), .since = index ? last_version + 1 : 0, .rules = rules};
+}
+
 bool users_set(struct users **draft, struct slice name, struct rules *rules)
 {
     bool found;
@@ -208,10 +227,7 @@ bool users_set(struct users **draft, struct slice name, struct rules *rules)
         return false;
     }
     struct users *users = *draft;
-    rules->quota = quota_for(&rules->limits, NULL);
-    char *copy = text_copy(name.data, name.len);
-    users->rows[index] = (struct users_row){
-        .name = slice_from(copy, name.len), .since = index ? last_version + 1 : 0, .rules = rules};
+    row_fill(users, index, name, rules);
     memmove(&users->by_name[place + 1], &users->by_name[place],
             (users->count - place) * sizeof(*users->by_name));
     users->by_name[place] = index;
@@ -232,6 +248,50 @@ bool users_delete(struct users *draft, struct slice name)
     memmove(&draft->by_name[place], &draft->by_name[place + 1],
             (draft->count - place) * sizeof(*draft->by_name));
     return true;
+}
+
+/* Deletes the users that file lacks, except the default user. */
+static void absent_delete(struct users *draft, const struct users_file *file)
+{
+    uint32_t kept = 0;
+    for (uint32_t i = 0; i < draft->count; i++) {
+        uint32_t index = draft->by_name[i];
+        if (index == 0 || users_file_has(file, draft->rows[index].name))
+            draft->by_name[kept++] = index;
+        else
+            draft->rows[index] = (struct users_row){0};
+    }
+    draft->count = kept;
+}
+
+static int index_compare(const void *a, const void *b, void *draft)
+{
+    const struct users_row *rows = ((const struct users *)draft)->rows;
+    return slice_compare(rows[*(const uint32_t *)a].name, rows[*(const uint32_t *)b].name);
+}
+
+struct users *users_draft_of(struct users_file *file)
+{
+    struct users *old = users_draft();
+    uint32_t rows = file->count + !users_file_has(file, slice_str(USERS_DEFAULT));
+    struct users *draft = users_copy(old, rows > old->row_count ? rows : old->row_count);
+    users_drop(old);
+    absent_delete(draft, file);
+    uint32_t count = draft->count, free_row = 0;
+    for (struct users_file_row *row = file->rows; row != file->rows + file->count; row++) {
+        if (users_find(draft, row->name)) {
+            users_set(&draft, row->name, row->rules);
+        } else {
+            while (draft->rows[free_row].rules)
+                free_row++;
+            row_fill(draft, free_row, row->name, row->rules);
+            draft->by_name[count++] = free_row; /* users_find() does not see it yet */
+        }
+        row->rules = NULL;
+    }
+    draft->count = count;
+    qsort_r(draft->by_name, count, sizeof(*draft->by_name), index_compare, draft);
+    return draft;
 }
 
 /* The version is stored after the table, with release ordering, so a reader that acquires the new

@@ -1,5 +1,6 @@
 #include "users_change.h"
 #include <stdio.h>
+#include "users_private.h"
 
 #define SHOWN_BYTES 128
 #define RULES_BYTES_MAX 60000 /* the rules must fit on one line of the configuration file */
@@ -46,6 +47,13 @@ bool users_change(struct slice name, const struct slice *words, uint32_t count, 
                   char err[USERS_ERROR_SIZE])
 {
     const struct users_row *row = users_find(users_get(), name);
+    size_t bytes = row ? strlen(row->rules->text) : 0;
+    for (uint32_t i = 0; i < count; i++)
+        bytes += words[i].len + 1;
+    if (!users_memory_suffices(bytes, users_get()->row_count)) {
+        snprintf(err, USERS_ERROR_SIZE, "Not enough memory to change the user");
+        return false;
+    }
     struct rules *rules = rules_edit(row ? row->rules : NULL, open_channels);
     struct rules_place place;
     enum rules_error fault = rules_set(rules, words, count, &place);

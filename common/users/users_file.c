@@ -1,13 +1,14 @@
 #include "users_file.h"
+#include <errno.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include "array_grow.h"
 #include "check.h"
 #include "file_line.h"
-#include "reserve.h"
+#include "large_text.h"
 #include "rules_private.h"
-#include "text.h"
+#include "users_private.h"
 
 /* ---- reading ---- */
 
@@ -19,6 +20,7 @@ struct reading {
     const char *place;
     unsigned line;
     bool open_channels;
+    bool no_memory;
     char *err; /* the errors so far */
 };
 
@@ -77,7 +79,7 @@ static int row_compare_name(const void *name, const void *row)
     return slice_compare(*(const struct slice *)name, ((const struct users_file_row *)row)->name);
 }
 
-static bool has_user(const struct users_file *file, struct slice name)
+bool users_file_has(const struct users_file *file, struct slice name)
 {
     return file->count > 0 &&
            bsearch(&name, file->rows, file->count, sizeof(*file->rows), row_compare_name);
@@ -132,14 +134,26 @@ static void rows_sort(struct reading *r, struct users_file *file)
     }
 }
 
+/* Returns false if reading must stop before a line of that length. */
+static bool reading_continues(struct reading *r, const struct users_file *file, size_t line_bytes)
+{
+    if (file->count > USERS_MAX)
+        return false;
+    r->no_memory = line_bytes > 0 && !users_memory_suffices(line_bytes, file->count);
+    if (r->no_memory)
+        complain(r, "not enough memory for the users.");
+    return !r->no_memory;
+}
+
 static bool reading_end(struct reading *r, struct users_file *file)
 {
     rows_sort(r, file);
-    if (file->count >= USERS_MAX)
-        complain(r, "there are more than %d users.", USERS_MAX - 1);
+    if (file->count - users_file_has(file, slice_str(USERS_DEFAULT)) >= USERS_MAX)
+        complain(r, "there are more than %d users besides the default user.", USERS_MAX - 1);
     if (r->err[0] == '\0')
         return true;
     users_file_free(file);
+    errno = r->no_memory ? ENOMEM : EINVAL;
     return false;
 }
 
@@ -156,9 +170,11 @@ bool users_file_read(struct slice text, const char *place, bool open_channels,
     }
     while (text.len > 0) {
         struct slice line = file_line_take(&text);
+        r.line++;
+        if (!reading_continues(&r, file, line.len))
+            break;
         uint32_t count;
         struct slice *words = words_of(line, &count);
-        r.line++;
         if (count >= 2 && slice_equal(words[0], slice_str("user")))
             user_read(&r, file, words + 1, count - 1);
         else if (count >= 2 && slice_equal_word(words[0], "role"))
@@ -176,6 +192,7 @@ bool users_file_read_words(const char *words, bool open_channels, struct users_f
     struct reading r = {.place = "user", .open_channels = open_channels, .err = err};
     struct slice *list = NULL;
     uint32_t count = 0;
+    size_t bytes = 0;
     *file = (struct users_file){0};
     err[0] = '\0';
     for (const char *at = words; *at; at++) {
@@ -184,14 +201,19 @@ bool users_file_read_words(const char *words, bool open_channels, struct users_f
             list = array_grow(list, count, sizeof(*list));
             list[count++] = slice_from(at, len);
             at += len;
+            bytes += len + 1;
             continue;
         }
         r.line++;
+        if (!reading_continues(&r, file, bytes))
+            break;
         user_read(&r, file, list, count);
         free(list);
         list = NULL;
         count = 0;
+        bytes = 0;
     }
+    free(list);
     return reading_end(&r, file);
 }
 
@@ -209,40 +231,36 @@ void users_file_free(struct users_file *file)
 
 void users_file_apply(struct users_file *file, struct slice default_password)
 {
-    const struct users *now = users_get();
-    struct users *draft = users_draft();
-    for (uint32_t i = 1; i < now->row_count; i++) {
-        if (now->rows[i].rules && !has_user(file, now->rows[i].name))
-            users_delete(draft, now->rows[i].name);
-    }
-    if (!has_user(file, slice_str(USERS_DEFAULT)))
+    struct users *draft = users_draft_of(file);
+    if (!users_file_has(file, slice_str(USERS_DEFAULT)))
         users_set(&draft, slice_str(USERS_DEFAULT), users_default_rules(default_password));
-    for (uint32_t i = 0; i < file->count; i++) {
-        users_set(&draft, file->rows[i].name, file->rows[i].rules);
-        file->rows[i].rules = NULL;
-    }
     users_publish(draft);
     users_file_free(file);
 }
 
 /* ---- printing ---- */
 
-static void print_line(struct text *text, struct slice name, const struct rules *rules)
+/* Returns the complete text, or NULL. */
+static char *text_end(struct text *text)
 {
-    text_append(text, "user ", 5);
-    text_append(text, (const char *)name.data, name.len);
-    text_printf(text, " %s\n", rules->text);
+    large_text_append(text, slice_str(""));
+    if (!text->failed)
+        return text->data;
+    free(text->data);
+    return NULL;
 }
 
 char *users_print(const struct users *users)
 {
     struct text text = {0};
-    text_append(&text, "", 0);
-    for (uint32_t i = 0; i < users->count; i++) {
+    for (uint32_t i = 0; i < users->count && !text.failed; i++) {
         const struct users_row *row = &users->rows[users->by_name[i]];
-        print_line(&text, row->name, row->rules);
+        const struct slice parts[] = {slice_str("user "), row->name, slice_str(" "),
+                                      slice_str(row->rules->text), slice_str("\n")};
+        for (size_t part = 0; part < count_of(parts); part++)
+            large_text_append(&text, parts[part]);
     }
-    return text.data;
+    return text_end(&text);
 }
 
 /* Printed rules contain spaces only between words, so each space becomes a newline. */
@@ -251,36 +269,25 @@ static void print_words(struct text *text, struct slice name, const struct rules
 {
     if (slice_equal(name, slice_str(USERS_DEFAULT)) && strcmp(rules->text, of_default->text) == 0)
         return;
-    text_append(text, (const char *)name.data, name.len);
-    text_append(text, "\n", 1);
+    large_text_append(text, name);
+    large_text_append(text, slice_str("\n"));
     size_t from = text->len;
-    text_printf(text, "%s\n\n", rules->text);
+    large_text_append(text, slice_str(rules->text));
+    large_text_append(text, slice_str("\n\n"));
     for (size_t i = from; i < text->len; i++) {
         if (text->data[i] == ' ')
             text->data[i] = '\n';
     }
 }
 
-char *users_file_print_words(const struct users_file *file, struct slice default_password)
+char *users_print_words(const struct users *users, struct slice default_password)
 {
     struct text text = {0};
     struct rules *of_default = users_default_rules(default_password);
-    text_append(&text, "", 0);
-    for (uint32_t i = 0; i < file->count; i++)
-        print_words(&text, file->rows[i].name, file->rows[i].rules, of_default);
-    rules_free(of_default);
-    return text.data;
-}
-
-char *users_print_words(const struct users *users, struct slice default_password)
-{
-    struct users_file file = {.rows = must_calloc(users->count, sizeof(*file.rows))};
-    for (uint32_t i = 0; i < users->count; i++) {
+    for (uint32_t i = 0; i < users->count && !text.failed; i++) {
         const struct users_row *row = &users->rows[users->by_name[i]];
-        struct rules *rules = (struct rules *)(uintptr_t)row->rules; /* not modified */
-        file.rows[file.count++] = (struct users_file_row){.name = row->name, .rules = rules};
+        print_words(&text, row->name, row->rules, of_default);
     }
-    char *words = users_file_print_words(&file, default_password);
-    free(file.rows);
-    return words;
+    rules_free(of_default);
+    return text_end(&text);
 }

@@ -17,7 +17,7 @@ struct users_file { /* sorted by name */
 
 /* Parses all lines, skipping blank ones and those that start with "#". Returns false on error; file
  * is then empty, and err lists as many invalid lines as fit, with passwords redacted. place names
- * the source of the text in err. */
+ * the source of the text in err. errno is then ENOMEM if memory is short, and otherwise EINVAL. */
 bool users_file_read(struct slice text, const char *place, bool open_channels,
                      struct users_file *file, char err[USERS_ERROR_SIZE]);
 /* Like users_file_read(), for the user directives stored in struct config's users. */
@@ -30,9 +30,9 @@ void users_file_free(struct users_file *file);
  * that still exist stay authenticated. Only the writer (users.h) may call this. */
 void users_file_apply(struct users_file *file, struct slice default_password);
 
-/* Returns one line per user, sorted by name. The caller frees the result. */
+/* The caller frees the result of these two, which is NULL if memory is short. */
+/* Returns one line per user, sorted by name. */
 char *users_print(const struct users *users);
-/* Return the users in the format of struct config's users. The default user is omitted if it has
+/* Returns the users in the format of struct config's users. The default user is omitted if it has
  * just the rules that default_password (requirepass) implies. Equal users give equal text. */
 char *users_print_words(const struct users *users, struct slice default_password);
-char *users_file_print_words(const struct users_file *file, struct slice default_password);

@@ -1,5 +1,6 @@
 #include <stdlib.h>
 #include "test_users.h"
+#include "text.h"
 #include "users_file.h"
 
 static bool load(const char *text, const char *password, char err[USERS_ERROR_SIZE])
@@ -108,13 +109,13 @@ static void test_truncated(void **state)
             assert_true(err[0] != '\0');
             continue;
         }
-        char *words = users_file_print_words(&file, slice_str(""));
+        users_file_apply(&file, slice_str(""));
+        char *words = users_print_words(users_get(), slice_str(""));
         struct users_file again;
         assert_true(users_file_read_words(words, false, &again, err));
-        char *same = users_file_print_words(&again, slice_str(""));
+        users_file_apply(&again, slice_str(""));
+        char *same = users_print_words(users_get(), slice_str(""));
         assert_string_equal(words, same);
-        users_file_free(&file);
-        users_file_free(&again);
         free(words);
         free(same);
     }
@@ -140,6 +141,24 @@ static void test_words(void **state)
     free(words);
 }
 
+/* ACL SAVE writes the default user too. */
+static void test_the_most_users_are_read_back(void **state)
+{
+    char err[USERS_ERROR_SIZE];
+    struct text text = {0};
+    for (unsigned i = 1; i < USERS_MAX; i++)
+        text_printf(&text, "user u%u\n", i);
+    assert_true(load(text.data, "", err));
+    char *saved = users_print(users_get());
+    assert_true(load(saved, "", err));
+    assert_int_equal(users_get()->count, USERS_MAX);
+    text_printf(&text, "user another\n");
+    assert_false(load(text.data, "", err));
+    assert_non_null(strstr(err, "more than 65534 users"));
+    free(saved);
+    free(text.data);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -147,6 +166,7 @@ int main(void)
         cmocka_unit_test(test_damaged),
         cmocka_unit_test(test_truncated),
         cmocka_unit_test(test_words),
+        cmocka_unit_test(test_the_most_users_are_read_back),
     };
     return cmocka_run_group_tests(tests, setup, teardown);
 }

@@ -203,6 +203,13 @@ bool config_apply_boot(struct config *config, char err[CONFIG_APPLY_ERROR_SIZE])
 
 /* ---- CONFIG SET ---- */
 
+struct config *config_apply_copy(void)
+{
+    struct config current = *config_get();
+    current.users = (char[]){""};
+    return config_copy(&current);
+}
+
 static bool same_name(struct slice a, struct slice b)
 {
     int index = config_option_find(a);
@@ -392,7 +399,7 @@ bool config_apply_set(const struct slice *words, uint32_t word_count, bool local
         return refuse(err, "ERR syntax error");
     if (!set_check_names(words, word_count, local, err))
         return false;
-    struct config *next = config_copy(before);
+    struct config *next = config_apply_copy();
     for (uint32_t i = 0; i < word_count; i += 2) {
         const struct slice value =
             config_clamp(words[i], words[i + 1], (char[CONFIG_ERROR_SIZE]){0});

@@ -34,3 +34,7 @@ struct config_guard {
  * worded as Redis does. guard may be NULL. */
 bool config_apply_set(const struct slice *words, uint32_t word_count, bool local,
                       const struct config_guard *guard, char err[CONFIG_APPLY_ERROR_SIZE]);
+
+/* Returns a copy of the published configuration without its user directives, which can take many
+ * megabytes. Call it only after the start has applied them (users_file.h). */
+struct config *config_apply_copy(void);

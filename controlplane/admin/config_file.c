@@ -8,10 +8,12 @@
 #include <stdlib.h>
 #include <unistd.h>
 #include "config_clamp.h"
+#include "config_users.h"
+#include "large_text.h"
 #include "redis_directives.h"
 #include "reserve.h"
 
-#define READ_BYTES 65536
+#define READ_BYTES 32768
 #define SHOWN_BYTES 200 /* of a line in an error */
 
 /* One load: what all its files share. */
@@ -20,6 +22,7 @@ struct loading {
     struct config_trace *trace;
     int depth;
     int files;
+    size_t users_len; /* for config_users_add() */
     char *err;
 };
 
@@ -108,13 +111,13 @@ static bool value_set(const struct loading *loading, struct slice name, struct s
 }
 
 /* words: its name first. */
-static bool directive_set(const struct loading *loading, const struct slice *words, int count,
+static bool directive_set(struct loading *loading, const struct slice *words, int count,
                           char reason[CONFIG_ERROR_SIZE])
 {
     if (count == 3 && slice_equal_word(words[0], "rename-command"))
         return config_rename_add(loading->config, words[1], words[2], reason);
     if (slice_equal_word(words[0], "user"))
-        return config_user_add(loading->config, words + 1, count - 1, reason);
+        return config_users_add(loading->config, &loading->users_len, words + 1, count - 1, reason);
     switch (redis_directive_judge(words[0], words + 1, count - 1, reason)) {
     case REDIS_DIRECTIVE_ACCEPTED:
         config_trace_note(loading->trace, reason);
@@ -135,33 +138,24 @@ static bool directive_set(const struct loading *loading, const struct slice *wor
 
 static char *read_all(int fd, size_t *len)
 {
-    char *text = NULL;
-    size_t size = 0;
-    *len = 0;
-    while (true) {
-        if (size - *len < READ_BYTES) {
-            size = size * 2 + READ_BYTES;
-            text = must_realloc(text, size + 1);
-        }
-        ssize_t got = read(fd, text + *len, size - *len);
-        if (got < 0 && errno == EINTR)
-            continue;
-        if (got > 0 && *len + (size_t)got > CONFIG_FILE_MAX) {
-            errno = EFBIG;
-            got = -1;
-        }
-        if (got < 0) {
-            int why = errno;
-            free(text);
-            errno = why;
-            return NULL;
-        }
-        *len += (size_t)got;
-        if (got == 0)
-            break;
+    struct text text = {};
+    int error = 0;
+    for (ssize_t got = -1; got != 0 && error == 0;) {
+        if (!large_text_grow(&text, READ_BYTES))
+            error = ENOMEM;
+        else if ((got = read(fd, text.data + text.len, READ_BYTES)) < 0)
+            error = errno == EINTR ? 0 : errno;
+        else if ((text.len += (size_t)got) > CONFIG_FILE_MAX)
+            error = EFBIG;
     }
-    text[*len] = '\0';
-    return text;
+    *len = text.len;
+    if (error == 0) {
+        text.data[text.len] = '\0';
+        return text.data;
+    }
+    free(text.data);
+    errno = error;
+    return NULL;
 }
 
 char *config_file_read(const char *path, size_t *len)
@@ -374,7 +368,7 @@ static bool args_include(const struct loading *loading, const char *path)
 }
 
 /* Applies one directive of the command line. words: its name, without --, first. */
-static bool args_set(const struct loading *loading, const struct slice *words, int count)
+static bool args_set(struct loading *loading, const struct slice *words, int count)
 {
     char reason[CONFIG_ERROR_SIZE], path[PATH_MAX];
     if (!slice_equal_word(words[0], "include")) {
@@ -392,7 +386,7 @@ static bool args_set(const struct loading *loading, const struct slice *words, i
 }
 
 /* Applies the directive at argv[*at], and advances *at past its values. */
-static bool args_take(const struct loading *loading, int argc, char *const *argv, int *at)
+static bool args_take(struct loading *loading, int argc, char *const *argv, int *at)
 {
     struct slice words[CONFIG_WORDS_MAX], *split;
     struct slice first = slice_str(argv[(*at)++] + 2);

@@ -21,9 +21,8 @@
 bool config_rewrite(const struct config *config, const char *path,
                     char err[CONFIG_REWRITE_ERROR_SIZE]);
 
-/* The new text of a file, allocated: the caller frees it. NULL: its users would not be read
- * back: an included file has others of the same names, or a line or the file has no room for them.
- * path is where relative includes, which
- * are read, start. */
+/* Returns the new text of a file, which the caller frees. Relative includes, which are read, start
+ * at path. Returns NULL with errno set to ENOMEM, to EFBIG or E2BIG for too large a file or line,
+ * or to EEXIST if an included file has a user that differs. */
 char *config_rewrite_text(const struct config *config, const char *path, struct slice old,
                           size_t *len);

@@ -6,12 +6,15 @@
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/resource.h>
 #include <sys/stat.h>
 #include <unistd.h>
 #include "check.h"
 #include "config_file.h"
 #include "config_rewrite.h"
 #include "test_folder.h"
+#include "text.h"
+#include "users_serve.h"
 
 static struct test_folder folder;
 
@@ -165,6 +168,7 @@ static void test_users(void **state)
     struct config *config = config_with("user ann off");
     assert_null(config_rewrite_text(config, test_path(&folder, "x.conf"),
                                     slice_str("include users.conf\n"), &len));
+    assert_int_equal(errno, EEXIST);
     config_free(config);
 }
 
@@ -370,6 +374,97 @@ static void test_refusals(void **state)
     config_free(config);
 }
 
+/* Each user has that many patterns of 500 bytes, which are all `fill`. */
+static struct config *config_with_users(unsigned users, unsigned patterns, char fill)
+{
+    char bytes[500];
+    struct text words = {0};
+    memset(bytes, fill, sizeof(bytes));
+    for (unsigned u = 0; u < users; u++) {
+        text_printf(&words, "u%u\n", u);
+        for (unsigned i = 0; i < patterns; i++)
+            text_printf(&words, "~%u%.*s\n", i, (int)sizeof(bytes), bytes);
+        text_printf(&words, "\n");
+    }
+    struct config *config = config_new();
+    free(config->users);
+    config->users = words.data;
+    return config;
+}
+
+static void expect_refused(struct config *config, const char *old, const char *cause)
+{
+    char err[CONFIG_REWRITE_ERROR_SIZE];
+    size_t len;
+    assert_false(config_rewrite(config, file_with("a.conf", old), err));
+    if (!strstr(err, cause))
+        fail_msg("%s", err);
+    char *text = config_file_read(test_path(&folder, "a.conf"), &len);
+    assert_string_equal(text, old);
+    free(text);
+    config_free(config);
+}
+
+static void test_each_refusal_of_users_names_its_cause(void **state)
+{
+    expect_refused(config_with_users(170, 100, '\1'), "", "size limit of 32 MB");
+    expect_refused(config_with_users(1, 170, '\1'), "", "limit of 320 KB");
+    file_with("users.conf", "user u0 on\n");
+    expect_refused(config_with_users(1, 1, 'x'), "include users.conf\n", "an included file");
+}
+
+/* Lets the process map that many bytes more than it has. */
+static void memory_limit(rlim_t spare)
+{
+    struct rlimit limit;
+    unsigned long data_pages;
+    FILE *statm = fopen("/proc/self/statm", "r");
+    assert_int_equal(fscanf(statm, "%*u %*u %*u %*u %*u %lu", &data_pages), 1);
+    fclose(statm);
+    getrlimit(RLIMIT_DATA, &limit);
+    limit.rlim_cur = spare ? data_pages * (rlim_t)getpagesize() + spare : limit.rlim_max;
+    assert_int_equal(setrlimit(RLIMIT_DATA, &limit), 0);
+}
+
+/* With any amount of memory, a rewrite gives the right file or leaves it unchanged, and the users
+ * of a file are read completely or not at all. */
+static void test_memory_is_short(void **state)
+{
+#ifdef SW_SANITIZE
+    skip(); /* the sanitizers' allocators abort at the limit */
+#endif
+    char err[CONFIG_REWRITE_ERROR_SIZE];
+    struct config *config = config_with_users(1000, 4, 'x'),
+                  *more = config_with_users(2000, 4, 'x');
+    assert_true(config_rewrite(config, test_path(&folder, "users.conf"), err));
+    const char *old = "include users.conf\n";
+    size_t len, wanted_len;
+    char *wanted = config_rewrite_text(more, file_with("a.conf", old), slice_str(old), &wanted_len);
+    free(config->aclfile);
+    config->aclfile = strdup(test_path(&folder, "users.conf"));
+    unsigned refusals = 0;
+    for (bool done = false; !done; refusals += !done) {
+        struct users_file users;
+        char why[USERS_ERROR_SIZE];
+        assert_true(refusals < 40);
+        memory_limit((refusals + 1) * (rlim_t)(3 << 20));
+        bool read = users_load_file(config, &users, why);
+        assert_true(read ? users.count == 1000 : strstr(why, "memory") != NULL);
+        users_file_free(&users);
+        done = config_rewrite(more, test_path(&folder, "a.conf"), err);
+        memory_limit(0);
+        char *text = config_file_read(test_path(&folder, "a.conf"), &len);
+        assert_true(strcmp(text, done ? wanted : old) == 0);
+        assert_true(done || strstr(err, strerror(ENOMEM)));
+        free(text);
+    }
+    memory_limit(0);
+    assert_true(refusals > 0);
+    free(wanted);
+    config_free(more);
+    config_free(config);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -390,6 +485,9 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_the_file_is_replaced, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_a_link_stays_one, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_refusals, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_memory_is_short, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_each_refusal_of_users_names_its_cause, set_up,
+                                        tear_down),
     };
     return cmocka_run_group_tests_name("config_rewrite", tests, NULL, NULL);
 }

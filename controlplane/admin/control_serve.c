@@ -107,13 +107,20 @@ static void rewrite_done(struct mail *mail, void *receiver)
     rewrite_next(server);
 }
 
-/* As they are now; those of aclfile stay there. */
-static void rewrite_take_users(struct config *config)
+/* Copies the text of the current users, if the request writes them. Returns false if memory is
+ * short. */
+static bool rewrite_take_users(struct rewrite *rewrite)
 {
+    struct config *config = rewrite->config;
+    if (rewrite->request->kind == ADMIN_USERS_SAVE) {
+        rewrite->users_text = users_print(users_get());
+        return rewrite->users_text != NULL;
+    }
+    if (config->aclfile[0] != '\0')
+        return true;
     free(config->users);
-    config->users = config->aclfile[0] == '\0'
-                        ? users_print_words(users_get(), config->requirepass)
-                        : must_strdup("");
+    config->users = users_print_words(users_get(), config->requirepass);
+    return config->users != NULL;
 }
 
 static void rewrite_start(struct control_server *server, struct admin_request *request)
@@ -122,10 +129,15 @@ static void rewrite_start(struct control_server *server, struct admin_request *r
     rewrite->mail.run = rewrite_done;
     rewrite->control = control_mailbox(server->control);
     rewrite->server = server;
-    rewrite->config = config_copy(config_get());
-    rewrite_take_users(rewrite->config);
-    rewrite->users_text = users_print(users_get());
+    rewrite->config = config_apply_copy();
     rewrite->request = request;
+    if (!rewrite_take_users(rewrite)) {
+        snprintf(request->error, sizeof(request->error),
+                 "ERR Not enough memory to write the users; the file is unchanged");
+        rewrite_answer(server, rewrite);
+        rewrite_free(rewrite);
+        return;
+    }
     server->rewriting = rewrite;
     if (pthread_create(&rewrite->thread, NULL, rewrite_main, rewrite) == 0)
         return;

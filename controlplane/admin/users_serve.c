@@ -54,8 +54,13 @@ void users_save(struct admin_request *request, const struct config *config, cons
 {
     char path[PATH_MAX];
     size_t len = strlen(text);
-    errno = EFBIG; /* ACL LOAD would reject a larger file */
-    if (len <= CONFIG_FILE_MAX && file_replace(file_path(config, path), text, len))
+    if (len > CONFIG_FILE_MAX) { /* ACL LOAD would reject it */
+        snprintf(request->error, sizeof(request->error),
+                 "ERR The ACL file would exceed the size limit of 32 MB. Delete users or shorten "
+                 "their rules");
+        return;
+    }
+    if (file_replace(file_path(config, path), text, len))
         return;
     log_warning("ACL SAVE: %s cannot be written: %s", config->aclfile, strerror(errno));
     snprintf(

@@ -58,11 +58,8 @@ static void check_again(bool as_words)
     char err[USERS_ERROR_SIZE], *before = printed();
     struct users_file file;
     if (as_words) {
-        char *words = users_print_words(users_get(), slice_str("")), *same;
+        char *words = users_print_words(users_get(), slice_str(""));
         CHECK(users_file_read_words(words, false, &file, err));
-        same = users_file_print_words(&file, slice_str(""));
-        CHECK(strcmp(words, same) == 0);
-        free(same);
         free(words);
     } else {
         CHECK(users_file_read(slice_str(before), "again", false, &file, err));
