@@ -18,7 +18,10 @@ else
   growth_args = [growth_counter, executable('probe', 'probe.c', build_by_default: false,
     link_args: '-Wl,--wrap=mallctl,--wrap=session_cron,--wrap=session_validate,--wrap=script_undo_rollback',
     dependencies: [test_node_dep, test_program])]
+  totals_args = [growth_counter, executable('totals', 'totals.c', build_by_default: false,
+    dependencies: [test_node_dep, admin_dep, test_program])]
 endif
+test('commands/growth_totals', files('totals.py'), args: get_variable('totals_args', growth_args), suite: 'unit', timeout: 300)
 test('commands/growth', files('run.py'), args: growth_args + ['--dimensions', 'elements,keys,clients'], suite: 'unit', timeout: 300)
 foreach dimension : ['arguments', 'positions', 'rollback', 'subscriptions']
   test('commands/growth_' + dimension, files('run.py'), args: growth_args + ['--dimensions', dimension], suite: 'unit', timeout: 300)

@@ -16,6 +16,10 @@ ENVIRONMENT = {
 }
 
 
+def counted(counter, program):
+    return [counter, "--tool=counter", "-q", "--vgdb=no", "--command-line-only=yes", program]
+
+
 def request(verb, number=0, data=""):
     return f"{verb} {number} {len(data)}\n{data}".encode("latin-1")
 
@@ -29,8 +33,7 @@ class Node:
         self.input, self.input_bytes = tempfile.TemporaryFile(), 0
         self.socket, other_end = socket.socketpair()
         self.output = self.socket.makefile("rb")
-        self.process = subprocess.Popen([counter, "--tool=counter", "-q", "--vgdb=no", "--command-line-only=yes", probe],
-                                        env=ENVIRONMENT, stdin=self.input, stdout=other_end)
+        self.process = subprocess.Popen(counted(counter, probe), env=ENVIRONMENT, stdin=self.input, stdout=other_end)
         other_end.close()
         idle = {result.work for result in self.run([request("send")] * 8)[4:]}
         assert len(idle) == 1 and 0 not in idle, f"the counter is not exact: an idle node costs {idle}"
