@@ -102,6 +102,14 @@ static int base_xpcall(lua_State *L)
     return lua_gettop(L);
 }
 
+/* Upvalue: the original load(), which returns the errors of its reader function. */
+static int base_load(lua_State *L)
+{
+    int results = lua_tocfunction(L, lua_upvalueindex(1))(L);
+    rethrow_abort(L);
+    return results;
+}
+
 /* Lua grows a coroutine's stack for the arguments, which start at first, before it checks the
  * coroutine's status, and raises a memory error on the coroutine. For a suspended one the panic
  * function passes that on to L (script_state.c). An active one cannot be resumed and gets no
@@ -161,6 +169,9 @@ void protected_calls_open(lua_State *L)
     lua_setfield(L, -2, "pcall");
     lua_pushcfunction(L, base_xpcall);
     lua_setfield(L, -2, "xpcall");
+    lua_getfield(L, -1, "load");
+    lua_pushcclosure(L, base_load, 1);
+    lua_setfield(L, -2, "load");
     lua_pushcfunction(L, caught_error); /* scripts see it in Redis, too */
     lua_setfield(L, -2, "__redis__err__handler");
     lua_getfield(L, -1, "coroutine");

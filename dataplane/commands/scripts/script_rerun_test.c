@@ -66,7 +66,7 @@ static const struct cause {
 } causes[] = {
     {.code = "redis.call('GET', 'undeclared')"},
     {.code = "for i = 1, 1e5 do end redis.call('GET', 'undeclared')"},
-    {.code = "pcall(redis.call, 'KEYS', 'none')"},
+    {.code = "pcall(redis.call, 'SWAPDB', 1, 2)"},
     {.code = "for i = 1, 1100 do redis.call('SET', '{t}' .. i, i) end"},
     {.code = "redis.call('SET', '{t}claimed', 1)", .meets_claim = true},
     {.code = "redis.call('GET', 'undeclared')", .in_transaction = true},
