@@ -463,6 +463,18 @@ static void test_valkey_gets_no_words_of_redis_8(void **state)
     }
 }
 
+/* Valkey 9.1.0 would misread this value in a payload (listpack_backlen.h). */
+static void test_stream_with_a_disputed_element(void **state)
+{
+    static char sent[65536];
+    call("EVAL \"return redis.call('XADD', '{a}', 1, 'f', string.rep('v', 16378))\" 0");
+    snapshot_start();
+    pause_await(nullptr);
+    size_t len = outbuf_take(&f.wire, (uint8_t *)sent, sizeof(sent));
+    assert_non_null(memmem(sent, len, "$16378\r\n", 8));
+    assert_null(memmem(sent, len, "RESTORE", 7));
+}
+
 static void test_flush(void **state)
 {
     snapshot_start();
@@ -786,6 +798,7 @@ int main(void)
         TEST(test_valkey_lacks_a_module),
         TEST(test_valkey_lacks_a_command),
         TEST(test_valkey_gets_no_words_of_redis_8),
+        TEST(test_stream_with_a_disputed_element),
         TEST(test_flush),
         TEST(test_slow_target_holds_writers),
         TEST(test_values_above_the_limit),
