@@ -124,12 +124,14 @@ def expect_equal(what, ours, theirs):
         expect(what, ours, theirs)
 
 
-def expect_same_streams(what, first, second, idle_consumers=True, by_slot=False):
-    """by_slot: first has just had a resync by slot from second."""
+def expect_same_streams(what, first, second, idle_consumers=True, by_slot=False, duplicates=True):
+    """by_slot: first has just had a resync by slot from second. duplicates: first counts those of second."""
     for key in KEYS:
         states = state(first, key), state(second, key)
         if by_slot and second.call("MEMORY", "USAGE", key) > LARGE_BYTES and states[0] != states[1]:
             states[1].update({b"iids-added": states[1][b"iids-tracked"], b"iids-duplicates": 0})
+        if not duplicates:
+            states[0][b"iids-duplicates"] = states[1][b"iids-duplicates"]
         for group in [] if idle_consumers else states[0][b"groups"] + states[1][b"groups"]:
             group[b"consumers"] = {name: entries for name, entries in group[b"consumers"].items() if entries}
         expect_equal(f"{what}: {key}", *states)
@@ -306,7 +308,8 @@ def main():
             expect_equal("a stream with an empty node", state(second.client, "trimmed"), state(node, "trimmed"))
             run(generator, count // 4, [node])
             caught_up(second.client, node)
-            expect_same_streams("a Redis replica", second.client, node)
+            expect_same_streams("a Redis replica", second.client, node, duplicates=False)
+            expect("commands that Redis has rejected", info(second.client, "stats")["unexpected_error_replies"], "0")
 
         # Redis propagates neither its default limits nor the result of ACKED, which depends on node boundaries.
         replica.call("CONFIG", "SET", "stream-idmp-maxsize", 100, "stream-node-max-entries", 6)

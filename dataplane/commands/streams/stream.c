@@ -256,7 +256,7 @@ void cmd_xdel(struct call *c)
         result = xstream_delete(a.object, id, &pace);
         deleted += result == XSTREAM_OK;
     }
-    aggregate_close(c, &a, deleted > 0);
+    aggregate_close(c, &a, deleted > 0 || stream_idmp_count_duplicate(c, a.object));
     if (deleted > 0)
         call_notify(c, NOTIFY_STREAM, "xdel", &c->keys[0]);
     if (result == XSTREAM_NO_MEMORY)

@@ -4,6 +4,9 @@
 #include "families.h"
 #include "propagate.h"
 
+/* A duplicate is propagated as XDEL of this ID. No entry has it, so other servers do nothing. */
+#define DUPLICATE_ID "0-0"
+
 /* ---- XADD ---- */
 
 enum stream_arg arg_stream_idmp(struct call *c, uint32_t *at, struct stream_idmp *m)
@@ -71,8 +74,8 @@ bool stream_idmp_reply_duplicate(struct call *c, struct aggregate *a, const stru
 {
     struct xstream *s = a->object;
     const struct idmp_record *record = s->idmp ? idmp_find(s->idmp, m->pid, m->iid) : NULL;
-    /* The primary has decided, and this node may have expired the record earlier or later. A
-     * primary propagates a duplicate with "*" or with an ID that the stream has reached. */
+    /* The primary has decided, and this node may have expired the record earlier or later. Redis
+     * propagates a duplicate with "*", and release 0.6.0 with an ID that the stream has reached. */
     bool duplicate = call_is_applied(c)
                          ? !a->fresh && (!id || xstream_id_compare(*id, s->last_id) <= 0)
                          : record != NULL;
@@ -82,12 +85,19 @@ bool stream_idmp_reply_duplicate(struct call *c, struct aggregate *a, const stru
     if (s->idmp)
         s->idmp->duplicates++;
     aggregate_close(c, a, true);
-    /* Propagated so that WAIT after a retry covers the original entry. With the last ID, even a
-     * Redis replica that has expired the record adds nothing. XSETID may have set that ID below the
-     * original one, or to 0-0, which XADD rejects. */
-    call_says(c, SAY("XADD"), a->key->name, SAY("IDMP"), m->pid, m->iid,
-              xstream_id_is_zero(s->last_id) ? SAY("*") : SAY_ID(s->last_id), SAY(""), SAY(""));
+    /* Propagated so that WAIT after a retry covers the original entry. XADD is unsuitable: with "*"
+     * a Redis replica that has expired the record adds an entry, and Redis 8.12 rejects an ID. */
+    call_says(c, SAY("XDEL"), a->key->name, SAY(DUPLICATE_ID));
     reply_stream_id(c->reply, original);
+    return true;
+}
+
+bool stream_idmp_count_duplicate(const struct call *c, struct xstream *s)
+{
+    if (!s->idmp || !call_is_applied(c) || c->argc != 3 ||
+        !slice_equal(c->argv[2], SAY(DUPLICATE_ID)))
+        return false;
+    s->idmp->duplicates++;
     return true;
 }
 

@@ -30,3 +30,5 @@ bool stream_idmp_prepare(struct call *c, struct xstream *s, struct stream_idmp *
 void stream_idmp_cancel(struct xstream *s, const struct stream_idmp *m);
 /* Counts the record and propagates it. The entry must have been propagated. */
 void stream_idmp_commit(struct call *c, const struct aggregate *a, const struct stream_idmp *m);
+/* For XDEL. Returns true if the command is a propagated duplicate, which it has then counted. */
+[[nodiscard]] bool stream_idmp_count_duplicate(const struct call *c, struct xstream *s);

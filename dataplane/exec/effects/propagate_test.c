@@ -97,15 +97,13 @@ static void test_pfadd_that_meets_corruption(void **state)
     assert_string_equal(test_log_take(f->log), "PFADD k i\n");
 }
 
-/* Readers recognize a duplicate by "*", or by an ID that the stream has already reached. */
+/* No version of Redis may add an entry for a duplicate, or reject the command. */
 static void test_duplicate_xadd(void **state)
 {
     struct fixture *f = *state;
-    TEST_SEND(f->c, "XADD s IDMP p i * f v\r\nXTRIM s MAXLEN 0\r\nXSETID s 0-1\r\n");
+    TEST_SEND(f->c, "XADD s IDMP p i * f v\r\n");
     test_log_take(f->log);
-    LOGS(f->c, "XADD s IDMP p i * f v\r\n", "XADD s IDMP p i 0-1  \n");
-    LOGS(f->c, "XSETID s 0-0\r\n", "XSETID s 0-0\n");
-    LOGS(f->c, "XADD s IDMP p i * f v\r\n", "XADD s IDMP p i *  \n");
+    LOGS(f->c, "XADD s IDMP p i * f v\r\n", "XDEL s 0-0\n");
 }
 
 static void test_xcfgset_with_the_initial_limits(void **state)
