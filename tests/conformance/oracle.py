@@ -20,7 +20,7 @@ class Difference(NamedTuple):
     command: object = None  # a predicate on a command's words in upper case: the generators omit such commands
     cluster_command: object = None  # the same, only if the servers are cluster nodes
     script: str = None  # a pattern: the generators omit scripts that match it
-    wording: tuple = None  # a pattern in the node's replies, and its text before the change
+    wording: tuple = None  # a pattern in the node's replies, and the oracle's text
     reply: tuple = None  # a pattern of command names, and a function that removes the difference from a reply
     their_reply: tuple = None  # the same, with a function of both replies that returns the oracle's without the difference
     prepare: object = None  # a function that returns the commands to send before a command
@@ -207,6 +207,8 @@ DIFFERENCES = [
                stays="the node has these commands as Redis 8 corrected them"),
     Difference(V7_4, "SINTERSTORE's destination has the flag OW", items=fields("sinterstore", "key specifications"),
                stays="both flags need the same permission"),
+    Difference(V8_0, "XREAD's error text names the ID +", wording=(
+        rb"(Unbalanced 'xread' list of streams: for each stream key an ID) or", rb"\1, '+', or")),
     Difference(V8_0, "coordinates have their shortest form", reply=(rb"GEO.*", doubles_as(b"%.17f"))),
     Difference(V8_0, "score ranges are parsed by fast_float, which rejects leading spaces and hexadecimal numbers",
                command=lambda w: w[0].startswith(b"Z") and b" 1" in w, script=r"ZREMRANGEBYSCORE.*ARGV"),
@@ -276,7 +278,7 @@ def prepared(commands):
 
 
 def in_its_words(reply):
-    """Returns the node's reply with the texts of an older oracle."""
+    """Returns the node's reply with the oracle's texts."""
     def reword(leaf):
         if not isinstance(leaf, bytes) or isinstance(leaf, Verbatim):
             return leaf
