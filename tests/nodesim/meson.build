@@ -25,7 +25,7 @@ scenario_includes = include_directories('.', 'os', '../../dataplane/testing')
 scenario_parts = static_library('scenario_parts',
   'chain.c', 'churn.c', 'client.c', 'copies.c', 'faults.c', 'history.c', 'lists.c', 'operator.c', 'plan.c', 'traffic.c',
   'durable.c', 'hot_clients.c', 'hot_commands.c', 'hot_history.c', 'list_history.c', 'overdue.c', 'reconfigure.c', 'stored.c', 'votes.c',
-  'described.c', 'reconcile.c', 'roles.c',
+  'described.c', 'reconcile.c', 'roles.c', 'stalls.c',
   'audit.c', 'audit_traffic.c', 'invariants.c', 'secrets.c', 'world.c', '../../dataplane/testing/random_command.c',
   c_args: nodesim_args, include_directories: scenario_includes, dependencies: scenario_deps)
 
@@ -49,6 +49,7 @@ nodesim_tests = {
   'hot_keys': ['--seeds', '3', '--episodes', '1', '--with', 'hot,replicated,aof,always,power,stalls,tiny_sizes', '--without', 'all'],
   'hot_keys_failover': ['--seeds', '2', '--episodes', '1', '--with', 'hot,site,sync,kill,stalls,tiny_slices,tiny_sizes', '--without', 'all'],
   'expiry': ['--seeds', '2', '--episodes', '0', '--with', 'single,ttls,slow_cpus', '--without', 'all'],
+  'stage_stalls': ['--seeds', '4', '--episodes', '0', '--with', 'ttls,stalls,lcores', '--without', 'all'],
   'deletion': ['--seeds', '10', '--episodes', '2', '--with', 'single,aof,always,deletion,power', '--without', 'all'],
   'secret': ['--seeds', '4', '--episodes', '2', '--with', 'site,secret,kill,partition', '--without', 'audit,churn,commands,wild'],
   'reconcile_seeds': ['--seeds', '2', '--episodes', '2', '--with', 'reconcile,site,aof,always,kill,wipe,readdress', '--without', 'all'],

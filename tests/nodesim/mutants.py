@@ -40,6 +40,7 @@ MUTANTS = (
     ("seeds", "turn.c", "t->wanted && !t->claim", "false"),
     ("chains", "replication_link.c", "        name_follow(s, a);\n",
      "channels_hand_over(s, link); name_follow(s, a); return;"),
+    ("seeds", "loop.c", "work = true;\n        lcore_read_clock(l);", "work = true;"),
     ("hot", "slot_lock.c", "        pause_before(i);\n        uint32_t state", "        return false;\n        uint32_t state"),
     ("hot", "repl_feed.c", "f->open.seq < stamp || ", ""),
     ("hot", "watch.c", "w->prev->rest_dirty = false;", "w->prev->rest_dirty = w->rest_dirty = true;"),

@@ -13,6 +13,7 @@
 #include "reconcile.h"
 #include "roles.h"
 #include "secrets.h"
+#include "stalls.h"
 #include "traffic.h"
 #include "votes.h"
 
@@ -269,6 +270,8 @@ void scenario_run(void *arg)
         shards_note();
     if (has(ttls))
         overdue_check();
+    if (has(stalls) && has(ttls))
+        stalls_check();
     if (has(secret))
         spawn(secrets_rotate, NULL);
     for (unsigned i = 1; i <= plan.episodes; i++)
