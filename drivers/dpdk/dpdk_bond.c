@@ -2,6 +2,7 @@
 #include <string.h>
 #include <rte_alarm.h>
 #include <rte_ethdev.h>
+#include "dpdk_port_name.h"
 
 /* Exported by DPDK, but not declared in an installed header. */
 struct rte_eth_dev;
@@ -57,7 +58,7 @@ void dpdk_bond_link_forget(uint16_t member_id)
 void dpdk_bond_link_event(uint16_t member_id)
 {
     char name[RTE_ETH_NAME_MAX_LEN];
-    if (rte_eth_dev_get_name_by_port(member_id, name) == 0)
+    if (dpdk_port_name(member_id, name))
         rte_eth_dev_callback_process(rte_eth_dev_allocated(name), RTE_ETH_EVENT_INTR_LSC, NULL);
 }
 

@@ -14,6 +14,7 @@
 #include "ethdev_setup.h"
 #include "log.h"
 #include "port_device.h"
+#include "dpdk_port_name.h"
 
 /* ethdev_bond_poll() reports link changes to the driver. The driver's own polling, every 10 ms by
  * default, would only keep an idle node awake. It cannot be switched off. */
@@ -224,7 +225,7 @@ void ethdev_bond_restart(struct ethdev_port *port, unsigned members)
 static void device_remove(struct ethdev_port *port)
 {
     char name[RTE_ETH_NAME_MAX_LEN];
-    bool named = rte_eth_dev_get_name_by_port(port->port_id, name) == 0;
+    bool named = dpdk_port_name(port->port_id, name);
     for (int i = 0; i < PORT_BOND_MEMBERS; i++)
         dpdk_bond_link_event_cancel(port->bond->member[i].port->port_id);
     rte_eth_dev_stop(port->port_id);

@@ -20,6 +20,7 @@
 #include "eal_args.h"
 #include "mock_nic.h"
 #include "port_probe.h"
+#include "dpdk_port_name.h"
 
 #define WIRE_QUEUE_FRAMES 10000
 
@@ -112,7 +113,7 @@ bool mock_wire_mtu_set(const struct mock_nic *nic, uint16_t mtu)
 static void event_raise(const struct mock_nic *nic, uint64_t event)
 {
     char name[RTE_ETH_NAME_MAX_LEN];
-    if (event != 0 && rte_eth_dev_get_name_by_port(nic->port_id, name) == 0)
+    if (event != 0 && dpdk_port_name(nic->port_id, name))
         rte_eth_dev_callback_process(rte_eth_dev_allocated(name), (enum rte_eth_event_type)event,
                                      NULL);
 }
