@@ -8,6 +8,7 @@ import json
 import os
 import re
 import shlex
+import shutil
 import subprocess
 import sys
 import tempfile
@@ -19,7 +20,7 @@ MIRROR = os.environ.get("SLOTWIRE_VM_MIRROR", "http://deb.debian.org/debian")
 KEYRING = "/usr/share/keyrings/debian-archive-keyring.gpg"
 USES_DPDK = re.compile(r"\b(rte|RTE)_\w")
 # Options that write a file, or that read one which the build has made with its own DPDK.
-OUTPUT_OPTIONS = re.compile(r" -(MD|c|fpch-preprocess|(MQ|MF|o|include-pch) \S+|include intrinsics\.h)(?= )")
+OUTPUT_OPTIONS = re.compile(r" -(MD|c|fpch-preprocess|Winvalid-pch|(MQ|MF|o|include-pch) \S+|include intrinsics\.h)(?= )")
 
 
 def unstable_headers(work):
@@ -40,7 +41,8 @@ def unstable_headers(work):
 
 
 def commands(build, headers):
-    """Returns one command for each source file that uses DPDK, with these headers in place of the installed ones."""
+    """Returns the compiler and its options for each source file that uses DPDK, with these headers in place of the
+    installed ones."""
     flags = subprocess.check_output(["pkg-config", "--cflags-only-I", "libdpdk"], text=True).split()
     installed = {"-isystem" + flag[2:] for flag in flags if "dpdk" in flag}
     found = {}
@@ -48,9 +50,16 @@ def commands(build, headers):
         source = build / entry["file"]
         words = shlex.split(OUTPUT_OPTIONS.sub("", entry["command"]))
         if installed & set(words) and source.suffix == ".c" and USES_DPDK.search(source.read_text()):
-            found[source] = [*(word for word in words if word not in installed), "-fsyntax-only",
+            found[source] = [*(word for word in words if word not in installed and word not in ("ccache", entry["file"])),
                              *(f"-isystem{directory}" for directory in headers)]
     return found
+
+
+def precompile(build, command, work):
+    """Returns a precompiled header with the CPU's intrinsics, which would otherwise take most of the time."""
+    header = shutil.copy(Path(__file__).parents[1] / "common/cpu/intrinsics.h", work)
+    subprocess.run([*command, "-x", "c-header", header, "-o", header + ".gch"], check=True, cwd=build)
+    return header
 
 
 def version(headers):
@@ -68,9 +77,15 @@ def main():
         headers = [Path(name).resolve() for name in given.split(":")] if given else unstable_headers(Path(work))
         dpdk = version(headers)
         checks = commands(build, headers)
-        assert any(source.name == "port_ethdev.c" for source in checks), "the build's options for DPDK were not recognised"
+        port, = (command for source, command in checks.items() if source.name == "port_ethdev.c")
+        intrinsics = precompile(build, port, work)
+
+        def check(source):
+            compiler, *options = checks[source]
+            return subprocess.call([compiler, "-include", intrinsics, *options, "-fsyntax-only", source], cwd=build)
+
         with ThreadPoolExecutor(len(os.sched_getaffinity(0))) as pool:
-            statuses = list(pool.map(lambda command: subprocess.call(command, cwd=build), checks.values()))
+            statuses = list(pool.map(check, checks))
     failed = [source.name for source, status in zip(checks, statuses) if status != 0]
     print(f"DPDK {dpdk}: {len(checks) - len(failed)} of {len(checks)} files compile", *failed)
     sys.exit(bool(failed))
