@@ -195,16 +195,21 @@ static void blocks_get(char *const blocks[COUNT], const char *flag)
     assert_in_range(blocks_with(blocks, flag), COUNT / 2, COUNT);
 }
 
-static void blocks_free(char *blocks[COUNT], unsigned step)
+static void arena_purge(void)
 {
     char name[64];
     unsigned arena = 0;
     size_t size = sizeof(arena);
-    for (unsigned i = 0; i < COUNT; i += step)
-        ks_mem_free(blocks[i], BYTES);
     assert_int_equal(mallctl("thread.arena", &arena, &size, NULL, 0), 0);
     snprintf(name, sizeof(name), "arena.%u.purge", arena);
     assert_int_equal(mallctl(name, NULL, NULL, NULL, 0), 0);
+}
+
+static void blocks_free(char *blocks[COUNT], unsigned step)
+{
+    for (unsigned i = 0; i < COUNT; i += step)
+        ks_mem_free(blocks[i], BYTES);
+    arena_purge();
 }
 
 /* After every second megabyte is released, the kernel must not refill the range with huge pages. */
@@ -224,6 +229,7 @@ static void test_partly_released_ranges_get_no_huge_pages(void **state)
 static void test_fully_released_ranges_may_get_huge_pages(void **state)
 {
     char *blocks[COUNT];
+    arena_purge(); /* or jemalloc 5.4 reuses the previous test's blocks, which are not adjacent */
     blocks_fill(blocks);
     blocks_free(blocks, 1);
     blocks_get(blocks, " hg");

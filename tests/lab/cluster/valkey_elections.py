@@ -43,7 +43,7 @@ def run(nodes, valkey):
     within(30, "Valkey learns of the failure", lambda: shows_failure(valkey, primary_id))
     primary.resume()
     within(30, "the primary is back", lambda: not any(shows_failure(node, primary_id) for node in others))
-    all_ok(nodes, 30)
+    within(30, "the nodes serve", lambda: all(node.info()["cluster_state"] == "ok" for node in nodes))
     ok(valkey, "CONFIG", "SET", "cluster-replica-no-failover", "no")
     for node in others:
         within(30, "%r decides" % node, lambda node=node: "Failover auth" in node.file("slotwire.log").read_text())
