@@ -239,6 +239,7 @@ static bool file_apply(const struct view *v, struct inode *file, bool is_rdb, un
     const struct parsed *p = file_parse(file, is_rdb);
     const struct effect *e = (struct effect *)p->effects.data;
     size_t len = length_after(file, v->crash);
+    // NOLINTNEXTLINE(*NullDereference): nothing is committed without effects
     for (size_t i = 0; i < p->committed && e[i].end <= len; i++) {
         if (e[i].tag == tag && e[i].len == 0)
             list->len = 0;

@@ -345,6 +345,7 @@ static bool transaction_apply(struct receiver *r, const struct site_position *po
     while (l->session && l->session->flags & SESSION_PARKED &&
            (!x->failed || session_is_suspended(l->session)))
         export_yield(x, false);
+    // NOLINTNEXTLINE(*NullDereference): a feed that has lost its session has failed
     if (!x->failed && l->session->reply.failed_within)
         receiver_invalidate(r, &r->stale, SITE_SLOT_NONE);
     if (x->failed)

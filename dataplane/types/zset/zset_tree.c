@@ -102,6 +102,7 @@ static void counts_add(struct zset_node *n, int32_t delta)
 
 static void first_score_changed(struct zset_node *n)
 {
+    // NOLINTNEXTLINE(*ArrayBound): a node of level 0 is the head of a leaf
     double score = node_first_score(n);
     for (; n->parent; n = &n->parent->node) {
         n->parent->scores[n->at] = score;
@@ -276,6 +277,7 @@ static void leaf_compact(struct zset_tree *t, struct zset_leaf *leaf)
             (void)leaf_resize(t, &leaf, used);
         return;
     }
+    // NOLINTNEXTLINE(*NullDereference): the root has no merge position
     struct zset_leaf *left = as_leaf(leaf->node.parent->children[first]);
     struct zset_leaf *right = as_leaf(leaf->node.parent->children[first + 1]);
     zset_prefetch(left == leaf ? right : left, LEAF_PREFETCH_BYTES / 2);
