@@ -24,8 +24,8 @@ struct reading {
     char *err; /* the errors so far */
 };
 
-static void __attribute__((format(printf, 2, 3)))
-complain(struct reading *r, const char *format, ...)
+static void __attribute__((format(printf, 2, 3))) complain(struct reading *r, const char *format,
+                                                           ...)
 {
     size_t len = strlen(r->err);
     va_list args;
@@ -104,6 +104,7 @@ static void user_read(struct reading *r, struct users_file *file, const struct s
 {
     struct rules_place place;
     char fault_text[USERS_ERROR_SIZE];
+    // NOLINTNEXTLINE(*NullDereference): config_users_add() stores no user without a name
     if (rules_has_space(words[0])) {
         complain(r, "the username contains invalid characters.");
         return;

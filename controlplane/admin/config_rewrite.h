@@ -18,7 +18,7 @@
 
 /* path: of the file that was loaded; made anew when it is gone. False: err is the error reply, as
  * Redis words it, and the file is as it was. */
-bool config_rewrite(const struct config *config, const char *path,
+[[nodiscard]] bool config_rewrite(const struct config *config, const char *path,
                     char err[CONFIG_REWRITE_ERROR_SIZE]);
 
 /* Returns the new text of a file, which the caller frees. Relative includes, which are read, start

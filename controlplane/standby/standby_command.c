@@ -27,8 +27,8 @@ struct standby_command {
     struct site_record next;
 };
 
-static void __attribute__((format(printf, 2, 3)))
-reply(struct admin_request *request, const char *format, ...)
+static void __attribute__((format(printf, 2, 3))) reply(struct admin_request *request,
+                                                        const char *format, ...)
 {
     char line[2 * SITE_ERROR_SIZE];
     struct text text = {0};

@@ -53,7 +53,7 @@ void aof_fatal(const struct aof *a, const char *what)
 {
     log_warning("The append-only file cannot be %s: %s. Exiting...", what, strerror(errno));
     (void)aof_doubt_note(a); /* it may exist already */
-    rest(LOG_FLUSH_US); /* the control thread writes that out */
+    rest(LOG_FLUSH_US);      /* the control thread writes that out */
     _exit(EXIT_FAILURE);
 }
 

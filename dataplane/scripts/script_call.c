@@ -531,7 +531,7 @@ static inline struct slice *arguments_read(lua_State *L, int count,
                                            struct argument_storage *storage)
 {
     struct slice *argv = storage->argv;
-    if (count == 0) {
+    if (count <= 0) {
         lua_push_error(L, "Please specify at least one argument for this redis lib call");
         return NULL;
     }

@@ -353,7 +353,9 @@ static void fiber_main(void *arg)
     run.stack.arg = &run;
     run.call->worker->exec->stack = &run.stack;
     run_script(&run, arg);
+    // NOLINTNEXTLINE(*StackAddressEscape): exec->stack is read only while the fiber is suspended
     if (run.call->paced)
+        // NOLINTNEXTLINE(*StackAddressEscape): the same
         work_taken_end(run.call);
 }
 

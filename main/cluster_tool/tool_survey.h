@@ -9,10 +9,10 @@
 
 struct member {
     struct tool_client client;
-    bool usable;        /* a primary that is neither failing nor an arbiter */
-    bool migrates;      /* it has CLUSTER MIGRATESLOTS */
-    bool can_witness;   /* it supports synchronous replication */
-    bool synchronous;   /* its shard has that mode on */
+    bool usable;      /* a primary that is neither failing nor an arbiter */
+    bool migrates;    /* it has CLUSTER MIGRATESLOTS */
+    bool can_witness; /* it supports synchronous replication */
+    bool synchronous; /* its shard has that mode on */
     unsigned replicas;
     char zone[ZONE_SIZE];  /* for check and create; empty if unknown */
     const char *unseen_by; /* for check: a member that suspects or lacks it, or NULL */

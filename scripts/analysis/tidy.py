@@ -18,6 +18,8 @@ from scripts.test_builds import ROOT
 
 HERE = Path(__file__).resolve().parent
 DIAGNOSTIC = re.compile(r"^\S+:\d+:\d+: .*", re.M)
+# A finding within an inline function of a library, where no comment can mark it as false.
+LIBRARY_FINDING = re.compile(r"/usr/include/.*\[clang-analyzer-")
 KEPT_OPTIONS = ("-I", "-isystem", "-D", "-U", "-std=", "-march=", "-mpclmul", "-fsigned-char")
 SEARCH_OPTIONS = ("-I", "-isystem")
 PRECOMPILED_HEADER = "intrinsics.h"
@@ -71,6 +73,9 @@ def analyse(file: Path, options: list[str]) -> bool:
     # -w leaves the compiler's warnings to the build.
     command = ["clang-tidy-22", "--quiet", str(file), "--", "-x", "c", "-w", f"-isystem{HERE}", "-include", str(HERE / "prelude.h")]
     result = subprocess.run(command + options, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, errors="replace")
+    errors = [line for line in DIAGNOSTIC.findall(result.stdout) if ": error: " in line]
+    if errors and all(map(LIBRARY_FINDING.match, errors)):
+        return True
     if result.returncode != 0:
         lines = DIAGNOSTIC.findall(result.stdout) or [f"{file}:1: clang-tidy failed with status {result.returncode}", result.stdout]
         print("\n".join(lines).replace(f"{ROOT}/", "") + "\n", end="", flush=True)

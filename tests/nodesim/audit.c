@@ -249,7 +249,7 @@ static void round_run(void)
 {
 #define EVENT(run) \
     {              \
-#run, run  \
+        #run, run  \
     }
     static const struct {
         const char *name;

@@ -361,6 +361,7 @@ static void hand_over(struct repl_shell *s, const struct replica_actions *a)
                           "is not in the in-sync set");
         return;
     }
+    // NOLINTNEXTLINE(*NullDereference): a transfer begins only on a connected stream
     if (f->stream->out.len > 0 || (a->dual && f->rdb->out.len > 0)) {
         hand_over_fail(s, "the primary replied before the handshake was completely sent");
         return;

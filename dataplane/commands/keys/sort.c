@@ -106,6 +106,7 @@ struct found {
 static bool name_make(struct sorting *w, const struct sort_pattern *p, struct slice element,
                       struct slice *name)
 {
+    // NOLINTNEXTLINE(*CallAndMessage): items_load() has set every item
     size_t len = sort_pattern_name(p, element, w->name, w->name_size);
     if (len > w->name_size) {
         uint8_t *larger = realloc(w->name, len);
@@ -316,11 +317,13 @@ static void items_weigh(struct sorting *w)
     if (!s->by_pattern && (s->alpha || w->integers == w->count))
         return;
     for (size_t i = 0; i < w->count; i++) {
+        // NOLINTNEXTLINE(*ArrayBound): items_load() has loaded w->count items
         struct slice by = w->items[i].value;
         if (s->by_pattern) {
             struct found f = look_up(w, &s->by, by);
             by = w->items[i].by = found_bytes(w, &f);
         }
+        // NOLINTNEXTLINE(*UndefinedBinaryOperatorResult): it has also set their keys
         if (!s->alpha && (s->by_pattern || w->order[i].key == SORT_KEY_UNKNOWN))
             w->order[i].key = weight_key(w, by);
         sorting_pace(w, s->by_pattern ? LOOK_COST : 1);
@@ -487,6 +490,7 @@ static bool names_may_have_moved(struct sorting *w)
         return false;
     bool missing = false;
     for (size_t i = 0; i < w->count && !missing; i++) {
+        // NOLINTNEXTLINE(*ArrayBound): items_load() has loaded w->count items
         missing = s->by_pattern && name_is_missing(w, &s->by, w->items[i].value);
         for (uint32_t g = 0; g < s->get_count && !missing; g++)
             missing = name_is_missing(w, &s->get[g], w->items[i].value);

@@ -326,7 +326,6 @@ static void fill(struct fixture *f, const char *command)
     char text[128];
     request(f, "DEL k\r\n");
     for (unsigned i = 0; i < ELEMENTS; i++) {
-        /* cppcheck-suppress wrongPrintfScanfArgNum ; a command may use the number only once */
         snprintf(text, sizeof(text), command, i, i);
         strcat(text, "\r\n");
         assert_int_not_equal(request(f, text)[0], '-');

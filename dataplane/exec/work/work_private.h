@@ -44,7 +44,7 @@ struct work {
     bool grows;       /* is in worker->exec->growing */
     TAILQ_ENTRY(work) growing_link;
     struct work_pause pause;
-    bool waiting;     /* is in worker->exec->waiting */
+    bool waiting; /* is in worker->exec->waiting */
     LIST_ENTRY(work) waiting_link;
     struct admin_request *early_requests;
     bool handed; /* a blocked command that was handed over (blocking.h) */

@@ -25,7 +25,7 @@ static void steps_fill(size_t (*usable)(size_t size))
         ks_mem_steps[i].usable = (uint16_t)usable(i * 8);
         class += ks_mem_steps[i].usable != ks_mem_steps[i - 1].usable;
         CHECK(class < KS_MEM_CLASSES);
-        ks_mem_steps[i].class = (uint8_t) class;
+        ks_mem_steps[i].class = (uint8_t)class;
         class_bytes[class] = ks_mem_steps[i].usable;
     }
 }

@@ -51,11 +51,11 @@ struct replica_link {
     char host[REPL_HOST_SIZE]; /* "": where it connects from */
     uint16_t port;
     char node_id[REPL_ID_SIZE + 1]; /* set-cluster-node-id; "": none */
-    bool eof, psync2;  /* capa */
-    bool field_ttl;    /* the same: it knows fields of hashes that expire */
-    bool json_bloom;   /* the same: it has the types of module_keys.h */
-    bool by_slot;      /* the same: it can take a resync by slot */
-    bool capa_singly;  /* psync2 came in a REPLCONF of its own, after eof */
+    bool eof, psync2;               /* capa */
+    bool field_ttl;                 /* the same: it knows fields of hashes that expire */
+    bool json_bloom;                /* the same: it has the types of module_keys.h */
+    bool by_slot;                   /* the same: it can take a resync by slot */
+    bool capa_singly;               /* psync2 came in a REPLCONF of its own, after eof */
     uint32_t version;  /* Valkey's major version (REPLCONF version); 0: not announced */
     bool no_keys;      /* rdb-filter-only: the payload is to be without them, … */
     bool functions;    /* … but with functions */

@@ -344,6 +344,7 @@ static size_t part_validate(const struct zset_index *x, const struct zset_part *
         CHECK(i < p->capacity && slots[i].hash >= last);
         last = slots[i].hash;
         for (const struct zset_slot *s = zset_index_find(x, last); s != &slots[i]; s++)
+            // NOLINTNEXTLINE(*ArrayBound): the search finds a slot of this block
             CHECK(s->leaf && s->hash == last);
         count++;
     }
