@@ -10,7 +10,7 @@
 {{/* Returns the text of one word of a directive, or nothing if it cannot be known. Takes the directive's name, the word's
      position and its value. YAML has already converted an unquoted on, yes or y to true, and 0770 to 504. */}}
 {{- define "slotwire.restoredWord" -}}
-{{- $texts := "^(.*(file|filename|dirname|-dir|-pass|-password|-name|nodename|-network|-ident|-ip|-ipv[46])|(master|primary|site-)user|unixsocket(group)?|nic-fault|gateway6?|mac|file-prefix|tls-(protocols|ciphers|ciphersuites)|notify-keyspace-events|rename-command|include)$" }}
+{{- $texts := "^(.*(file|filename|dirname|-dir|-pass|-password|-name|nodename|-network|-ident|-ip|-ipv[46])|(master|primary|site-)user|unixsocket(group)?|nic-fault|gateway6?|mac|file-prefix|tls-(protocols|ciphers|ciphersuites|groups)|notify-keyspace-events|rename-command|include)$" }}
 {{- $isText := or (regexMatch $texts .name) (and (eq .name "user") (eq .position 0)) }}
 {{- $word := include "slotwire.word" .value }}
 {{- if kindIs "string" .value }}{{ $word }}
