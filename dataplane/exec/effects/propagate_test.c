@@ -395,7 +395,7 @@ static void test_waited(void **state)
     test_log_take(f->log);
     TEST_SEND(f->d, "XREADGROUP GROUP g me BLOCK 0 STREAMS x >\r\n");
     LOGS(f->c, "XADD x * a 1\r\n",
-         "XADD x 1700000000000-0 a 1\nMULTI\n"
+         "XGROUP CREATECONSUMER x g me\nXADD x 1700000000000-0 a 1\nMULTI\n"
          "XCLAIM x g me 0 1700000000000-0 TIME 1700000000000 RETRYCOUNT 1 FORCE JUSTID LASTID "
          "1700000000000-0\nXGROUP SETID x g 1700000000000-0 ENTRIESREAD 1\nEXEC\n");
 }

@@ -340,6 +340,9 @@ static void test_emptied_stream(void **state)
  * commands from a client, so it rejects the ID as Valkey does. */
 static void last_id_lower(void)
 {
+    /* The stream is sent as a payload, whose format cannot tell that a consumer was never active.
+     */
+    call("XCLAIM {a} h idle 0 20\r\nXACK {a} h 20");
     assert_string_equal(call("XDEL {a} 899 900\r\nPEXPIRE {a} 9000000"), ":2\r\n:1\r\n");
     for (unsigned i = 0; i < LCORES; i++)
         test_worker(f.node, i)->ks->applying = true;
