@@ -27,6 +27,7 @@ FAR = 4102444800000
 DISPUTED = "x" * 16378
 RAISED_LIMITS = "CONFIG SET list-max-listpack-size -5 hash-max-listpack-value 20000 zset-max-listpack-value 20000"
 DISPUTED_VALUES = f"RPUSH list a {DISPUTED} b; HSET hash a {DISPUTED} b c; ZADD zset 1 {DISPUTED} 2 b; SADD set {DISPUTED} b"
+LIBRARY = "#!lua name=library\nredis.register_function('one', function() return 1 end)"
 MANY = " ".join(f"m{i}" for i in range(40))
 NUMBERS = ("+1", "1.", ".5", "-.5e1", "1E+2", "007", "+inf", "Infinity", "-INF", "1e-310", "4.9e-324", "0x1p3", "0." + "3" * 400)
 
@@ -97,6 +98,17 @@ def run(client, text):
     return [command for command in commands if isinstance(client.call(*command), Error)]
 
 
+def check_function_restore(node, peers):
+    """Redis 7.0 rejects the payloads of both later servers, and each of those rejects the other's."""
+    expect("FUNCTION LOAD", node.call("FUNCTION", "LOAD", LIBRARY), b"library")
+    expect_copies("FUNCTION LOAD", node, peers)
+    for payload in [peers[name].call("FUNCTION", "DUMP") for name in PEER_WRITES]:
+        expect("FUNCTION RESTORE", node.pipeline([("FUNCTION", "FLUSH"), ("FUNCTION", "RESTORE", payload)]), [b"OK"] * 2)
+        expect_copies("FUNCTION RESTORE", node, peers)
+        for name, peer in peers.items():
+            expect(f"the libraries of {name}", len(peer.call("FUNCTION", "LIST")), 1)
+
+
 def check_node_as_primary(node, peers, count, rng):
     expect("failed commands", run(node, f"CONFIG SET repl-diskless-sync-delay 0; {RAISED_LIMITS}; {DISPUTED_VALUES}"), [])
     for peer in peers.values():
@@ -105,16 +117,19 @@ def check_node_as_primary(node, peers, count, rng):
     for text in WRITES:
         expect("failed commands", run(node, "FLUSHALL; " + text), [])
         expect_copies(text, node, peers)
+    check_function_restore(node, peers)
     generator = Generator(rng)
     for _ in range(0, count, 50):
         commands = [c for c in (generator.command() for _ in range(50)) if c and c[0].upper() not in LEFT_OUT]
         node.pipeline(commands)
         expect_copies("random commands", node, peers)
+    for peer in peers.values():
+        expect("REPLICAOF", peer.call("REPLICAOF", "NO", "ONE"), b"OK")
 
 
 def check_peer_as_primary(name, peer, replica):
     stream = f"XADD stream 1 {DISPUTED} {DISPUTED} f v; XADD stream 2 f {'y' * 2097146}"
-    setup = f"REPLICAOF NO ONE; FLUSHALL; CONFIG SET repl-diskless-sync-delay 0; {RAISED_LIMITS}; {DISPUTED_VALUES}; {stream}"
+    setup = f"FLUSHALL; CONFIG SET repl-diskless-sync-delay 0; {RAISED_LIMITS}; {DISPUTED_VALUES}; {stream}"
     expect("failed commands", run(peer.client, setup), [])
     follow(replica, peer.client, peer.host, peer.port)
     expect_copies(f"a full resync from {name}", peer.client, {"the node": replica})
@@ -141,9 +156,11 @@ def check_pending_of_deleted_entry(valkey, replica):
     node = aof_node.connect()
     expect_equal("Valkey's AOF", contents(node), contents(valkey.client))
     expect("a client cannot create one", node.call("XCLAIM", "s", "g", "c", 0, "0-5", "FORCE", "JUSTID"), [])
+    expect("CONFIG SET", node.call("CONFIG", "SET", "repl-diskless-sync-delay", 0), b"OK")
     follow(replica, node, aof_node.HOST, 6379)
     expect("XCLAIM drops it", node.call("XCLAIM", "s", "g", "c", 0, 1), [])
     expect_copies("XCLAIM of a deleted entry", node, {"the replica": replica})
+    expect("REPLICAOF", replica.call("REPLICAOF", "NO", "ONE"), b"OK")
 
 
 def main():

@@ -1,4 +1,5 @@
 /* FUNCTION LOAD and FUNCTION RESTORE. Each installs all of the client's libraries or none. */
+#include <endian.h>
 #include <errno.h>
 #include "dump_payload.h"
 #include "families.h"
@@ -6,6 +7,7 @@
 #include "functions.h"
 #include "persistence_worker.h"
 #include "propagate.h"
+#include "rdb_crc.h"
 #include "script_cache.h"
 #include "script_libraries.h"
 
@@ -150,26 +152,66 @@ static bool policy_read(struct call *c, struct incoming *incoming)
     return false;
 }
 
-static bool payload_valid(struct call *c)
+static bool payload_valid(struct call *c, unsigned *version)
 {
     struct dump_check check = {0};
     enum dump_verdict verdict;
     while ((verdict = dump_check_step(&check, c->argv[2])) == DUMP_GOES_ON)
         call_pace(c, WORK_SLICE);
+    *version = check.version;
     return verdict == DUMP_VALID;
+}
+
+/* Redis and Valkey replicas reject a payload of a later version or of the other vendor, although
+ * libraries have one format in all. Returns a copy with the version that all of them read, or
+ * nullptr when out of memory. */
+static uint8_t *payload_portable(struct call *c, struct slice payload)
+{
+    const uint16_t version = htole16(RDB_VERSION_WRITTEN);
+    uint64_t crc = 0;
+    uint8_t *copy = malloc(payload.len);
+    if (!copy)
+        return nullptr;
+    size_t summed = payload.len - sizeof(crc);
+    memcpy(copy, payload.data, payload.len);
+    memcpy(copy + summed - sizeof(version), &version, sizeof(version));
+    for (size_t at = 0, len; at < summed; at += len) {
+        len = summed - at < DUMP_STEP_BUDGET ? summed - at : DUMP_STEP_BUDGET;
+        crc = rdb_crc(crc, copy + at, len);
+        call_pace(c, work_cost(len));
+    }
+    crc = htole64(crc);
+    memcpy(copy + summed, &crc, sizeof(crc));
+    return copy;
+}
+
+/* Returns false after an error reply. */
+static bool restore(struct call *c, struct incoming *incoming)
+{
+    if (functions_read(c->argv[2], &incoming->sources))
+        return call_libraries_follow(c) && install(c, incoming);
+    reply_error(c->reply, errno == ENOMEM ? REPLY_OOM : "ERR given type is not a function");
+    return false;
 }
 
 void cmd_function_restore(struct call *c)
 {
     struct incoming incoming = {0};
+    unsigned version;
     if (!policy_read(c, &incoming))
         return;
-    if (!payload_valid(c)) {
+    if (!payload_valid(c, &version)) {
         reply_error(c->reply, "ERR DUMP payload version or checksum are wrong");
         return;
     }
-    if (!functions_read(c->argv[2], &incoming.sources))
-        reply_error(c->reply, errno == ENOMEM ? REPLY_OOM : "ERR given type is not a function");
-    else if (call_libraries_follow(c) && install(c, &incoming))
+    uint8_t *portable = nullptr;
+    bool is_later = version > RDB_VERSION_WRITTEN;
+    if (is_later && !(portable = payload_portable(c, c->argv[2]))) {
+        reply_error(c->reply, REPLY_OOM);
+    } else if (restore(c, &incoming)) {
+        if (portable)
+            call_says_with(c, &(struct say_word){2, slice_from(portable, c->argv[2].len)}, 1);
         reply_ok(c->reply);
+    }
+    free(portable);
 }
