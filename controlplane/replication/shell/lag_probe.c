@@ -3,6 +3,7 @@
 #include <string.h>
 #include "clock.h"
 #include "config.h"
+#include "keyhash.h"
 #include "log.h"
 #include "numbers.h"
 #include "request.h"
@@ -10,8 +11,6 @@
 static constexpr uint64_t SECOND_US = 1000000;
 static constexpr uint64_t PERIOD_US = SECOND_US / 2; /* with replica-max-lag-ms: each poll */
 static constexpr unsigned RETRY_MAX_S = 10;
-/* The first failure is normal when the primary exits, or kills its clients. */
-static constexpr unsigned FAILURES_LOGGED_AT = 2;
 
 void lag_probe_close(struct lag_probe *p)
 {
@@ -21,14 +20,18 @@ void lag_probe_close(struct lag_probe *p)
         stream->ops->abort(stream);
 }
 
+/* Logs each lasting cause once. A single failure is normal when the primary exits, or kills its
+ * clients. */
 static void fail(struct lag_probe *p, const char *why)
 {
     unsigned before = p->failures;
-    if (before + 1 == FAILURES_LOGGED_AT)
+    uint64_t hash = before > 0 ? key_hash(slice_str(why)) : 0;
+    if (before > 0 && hash != p->logged_hash)
         log_line(config_get()->replica_max_lag_ms > 0 ? LOG_LEVEL_WARNING : LOG_LEVEL_NOTICE,
                  "Cannot query the primary's offset for replica_lag_ms and replica-max-lag-ms: %s",
                  LOG_BYTES(slice_str(why)));
     lag_probe_close(p);
+    p->logged_hash = hash;
     p->failures = before < RETRY_MAX_S ? before + 1 : before;
     p->due_us = clock_now_us() + before * SECOND_US;
 }

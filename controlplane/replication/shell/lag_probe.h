@@ -24,8 +24,9 @@ struct lag_probe {
     /* Private to lag_probe.c. */
     struct stream *stream; /* nullptr: closed */
     bool is_connected, awaits_auth, awaits_reply;
-    bool uses_info;    /* the primary does not know REPLCONF POSITION */
-    unsigned failures; /* since the last complete reply */
+    bool uses_info;       /* the primary does not know REPLCONF POSITION */
+    unsigned failures;    /* since the last complete reply */
+    uint64_t logged_hash; /* of the cause that was last logged for them */
     uint64_t due_us, asked_us;
     struct lag_reply {
         struct lag_sample sample;
