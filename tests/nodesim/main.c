@@ -26,7 +26,7 @@ static const char usage[] =
     "  --episodes N    For each seed (default 4).\n"
     "  --with LIST     Switch these features on; see below.\n"
     "  --without LIST  Switch these off. \"all\" is every one that --with does not name.\n"
-    "  --replicas N    For each primary (default: drawn).\n"
+    "  --replicas N    For each primary: up to 3, or 2 in a cluster (default: drawn).\n"
     "  --keep-going    Continue after a failure, and print one line for it.\n"
     "  --shrink        Switch off every feature that a failure does not need.\n"
     "  --trace         Print every step, log line, request and reply.\n"
@@ -201,7 +201,7 @@ static bool option_parse(int option, char *value)
         break;
     case 'r':
         options.request.replicas_plus_one = (unsigned)number + 1;
-        return number <= 2 && *end == '\0';
+        return number <= 3 && *end == '\0';
     default:
         return false;
     }

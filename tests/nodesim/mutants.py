@@ -55,6 +55,7 @@ MUTANTS = (
     ("reconcile", "reconcile_plan.c", "if (from > to + 1)", "if (from > to)"),
     ("reconcile", "tool_options.c", "o->allow_eviction |= id == OPT_ALLOW_EVICTION;", "o->allow_eviction = true;"),
     ("reconcile_resize deposed_primary_returns", "reconcile_plan.c", "n->is_deposed && ", "false && "),
+    ("standby_history migration_in_lost_tail", "standby_guard.c", "lacks_tail && tail", "false && tail"),
     ("durable power_cuts", "aof_commit.c", "? &a->synced :", "? &a->written :"),
     ("durable power_cuts", "aof_sync.c", "sync_end(a, s->point,", "sync_end(a, (struct aof_point){a->fd_size, a->log.offset},"),
     ("durable overlapping_syncs", "aof_syncer.c", "s->point = point;", "s->point = all->ring[all->first].point = point;"),

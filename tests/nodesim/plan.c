@@ -71,6 +71,8 @@ void plan_draw(const struct plan_request *request)
         plan.replicas = 3; /* enough for a failover above a chain */
     if (request->replicas_plus_one > 0)
         plan.replicas = request->replicas_plus_one - 1;
+    if (is_clustered() && plan.replicas > 2) /* NODES_MAX */
+        plan.replicas = 2;
     plan.spare_shards =
         has(reconcile) && (plan.shards + 1) * (1 + plan.replicas) + has(site) <= NODES_MAX;
     plan.episodes = request->episodes;

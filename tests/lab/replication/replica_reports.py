@@ -154,7 +154,7 @@ def new_address():
 
 def other_server():
     """Redis or Valkey is the primary, and then the middle of a chain, where it cannot tell the age of its data."""
-    replica, root = started(2)
+    replica, root = started(2, "empty-primary-restart serve")
     with tempfile.TemporaryDirectory() as directory:
         server = Stock(7611, directory, "--repl-diskless-sync-delay", "0")
         try:

@@ -324,26 +324,31 @@ def failover_after_migration():
 
 
 def migration_in_lost_tail():
-    """The target returns to files from just before an import, with or without its nodes.conf. A tail of that length is
-    tolerated, but the slot's keys are much older."""
-    for names in ["appendonlydir"], ["appendonlydir", "nodes.conf"]:
-        active, standby = pair((3, 0, AOF), (1, 0, "rdbcompression no"))
-        target = active.nodes[1]
+    """The target returns to files from just before an import. A tail of that length is tolerated, but the slot's keys are
+    much older. With its nodes.conf, the shard also forgets the import, and only a failover claims the slot again."""
+    for replicas, names in (0, ["appendonlydir"]), (1, ["appendonlydir", "nodes.conf"]):
+        active, standby = pair((3, replicas, AOF), (1, 0, "rdbcompression no"))
+        target, *others = shard = active.nodes[1::3]
         ok(active, "SET", "{b}precious", "only in the copy")  # in slot 3300
         time.sleep(10)
-        files = {path: path.read_bytes() for name in names
-                 for path in [target.file(name), *target.file(name).glob("*")] if path.is_file()}
+        files = {path: path.read_bytes() for node in shard for name in names
+                 for path in [node.file(name), *node.file(name).glob("*")] if path.is_file()}
         move(active, 3300, 3300, 0, 1)
         ok(active, "SET", "{b}later", "the standby follows the target")
         within(10, "the slot is reconciled", lambda: standby.nodes[0].call("EXISTS", "{b}later") == 1)
-        target.kill()
+        for node in shard:
+            node.kill()
         for path, content in files.items():
             path.write_bytes(content)
-        with link_down(active, standby):
+        for node in shard:
+            node.start()
+        for replica in others:
+            await_link(replica)
+            time.sleep(3)
+            target.kill()
+            await_reply(replica, b"master", "ROLE")
             target.start()
-            all_ok(active.nodes)
-            if active.owner(3300) is None:
-                ok(target, "CLUSTER", "ADDSLOTS", 3300)
+        all_ok(active.nodes)
         expect_saved(active, standby)
 
 
