@@ -21,6 +21,11 @@ RANDOM_WHEN_SHORT = (b"SCAN", b"SSCAN", b"HSCAN", b"ZSCAN", b"ZRANDMEMBER", b"SP
 FAR_MS = 4102444800000  # 2100: no test lives that long
 
 
+def with_equal_arity(command):
+    """The node has Valkey's MOVE REPLACE, so it queues a MOVE that Redis rejects as too long. Both reject a short one."""
+    return command[:2] if command[0].upper() == b"MOVE" and len(command) > 3 else command
+
+
 class Generator:
     def __init__(self, rng, only=None):
         """only: words; families of another name are left out."""
@@ -247,7 +252,7 @@ class Generator:
 
     def batch(self, size):
         """A pipeline: sometimes a transaction, watched or aborted."""
-        commands = generate_sort.with_clear_errno(oracle.prepared([self.command() for _ in range(size)]))
+        commands = generate_sort.with_clear_errno(oracle.prepared([with_equal_arity(self.command()) for _ in range(size)]))
         if self.rng.random() < 0.25:
             at = self.rng.randrange(size)
             commands.insert(at, [b"MULTI"])
