@@ -119,7 +119,9 @@ static void on_goodbye(void *arg)
 {
     running = true;
     CHECK(rte_intr_callback_unregister(arg, on_goodbye, arg) == -EAGAIN);
-    CHECK(rte_intr_callback_unregister_pending(arg, on_goodbye, arg, on_freed) == 1);
+    /* The callback's handle is const from DPDK 26.11 on. */
+    CHECK(rte_intr_callback_unregister_pending(arg, on_goodbye, arg,
+                                               (rte_intr_unregister_callback_fn)on_freed) == 1);
     running = false;
 }
 
