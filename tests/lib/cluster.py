@@ -10,6 +10,7 @@ import time
 import traceback
 
 from tests.lib.resp import Client, Closed, Error
+from tests.lib.stock import open_bus_options
 
 SLOTS = 16384
 STOCK_IP = "10.77.0.254"
@@ -127,7 +128,7 @@ class Stock(Node):
         self.process = subprocess.Popen(
             ["redis-server", "--bind", self.host, "--port", str(self.port), "--protected-mode", "no", "--save", "",
              "--appendonly", "no", "--enable-debug-command", "yes", "--dir", self.directory, "--logfile", "log",
-             *self.options])
+             *open_bus_options("redis-server"), *self.options])
         within(10, "%r answers" % self, self.answers)
 
     def pid(self):

@@ -1,11 +1,21 @@
 """Stock redis-servers for tests: started on an address, ended with the context."""
+import functools
 import os
+import re
 import subprocess
 import tempfile
 import time
 import traceback
 
 from tests.lib.resp import Client, Closed
+
+
+@functools.cache
+def open_bus_options(program):
+    """Returns the options with which the server starts a cluster bus without TLS, which Redis 8.12 otherwise refuses."""
+    version = re.match(r"Redis server v=(\d+)\.(\d+)", subprocess.check_output([program, "--version"], text=True))
+    is_protected = version and tuple(map(int, version.groups())) >= (8, 12)
+    return ("--cluster-bus-port-protected-mode", "no") if is_protected else ()
 
 
 class Stock:
@@ -25,7 +35,7 @@ class Stock:
         self.process = subprocess.Popen(
             [self.program, "--bind", self.host, "--port", str(self.port), "--protected-mode", "no", "--save", "",
              "--appendonly", "no", "--enable-debug-command", "yes", "--dir", self.folder.name, "--logfile", "redis.log",
-             *self.options])
+             *(open_bus_options(self.program) if "--cluster-enabled" in self.options else ()), *self.options])
         for _ in range(200):
             try:
                 self.client = Client(self.host, self.port)
