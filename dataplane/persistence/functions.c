@@ -162,6 +162,7 @@ bool functions_use_newer(struct persistence_node *p, uint64_t additions,
     used->libraries = calloc(count + 1, sizeof(struct function_library *));
     for (struct function_library *f = first; f && used->libraries; f = f->next) {
         atomic_fetch_add_explicit(&f->users, 1, memory_order_relaxed);
+        // NOLINTNEXTLINE(*ArrayBound): the lock has kept the list at count libraries
         used->libraries[used->count++] = f;
     }
     pthread_mutex_unlock(&p->functions_lock);

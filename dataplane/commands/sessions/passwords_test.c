@@ -70,6 +70,7 @@ static struct text quoted(const struct words *w)
     return line;
 }
 
+// NOLINTBEGIN(*CallAndMessage, *NonNullParamChecker): the first count words of a case are set
 static void check_arguments(const struct words *w)
 {
     struct slice argv[WORDS_MAX], room[REDACT_ARGS_MAX];
@@ -124,6 +125,7 @@ static void check_outputs(const struct words *w)
     free(sent.data);
     free(line.data);
 }
+// NOLINTEND(*CallAndMessage, *NonNullParamChecker)
 
 static void no_output_shows_a_password(void **)
 {
