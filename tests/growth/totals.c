@@ -163,6 +163,7 @@ static void users(void)
 {
     char err[CONFIG_FILE_ERROR_SIZE];
     struct text first = users_text(0), second = users_text(1);
+    CHECK(first.data && second.data);
     struct config *config = config_new();
     size_t len;
     step_start = cpu_counter();
