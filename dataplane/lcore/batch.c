@@ -259,9 +259,6 @@ static void batch_finish_input(struct lcore *l, struct batch_input *in)
     session_flush(s);
     if (!alive || s->flags & (SESSION_CLOSING | SESSION_CLOSE_AFTER_REPLY | SESSION_PARKED))
         return;
-    /* The session may have read its socket directly, after the iteration's time was set. */
-    if (likely_false(!s->input->shared) && s->stream->ops->read_into != NULL)
-        lcore_read_clock(l);
     if (!in->starved || (likely_false(!s->input->shared) && session_input_pending(s)) ||
         s->stream->ops->peek(s->stream).len > 0)
         batch_ready(l, s);
@@ -315,7 +312,7 @@ static hot_noinline bool batch_repeats(struct lcore *l, uint32_t executed, uint3
     struct batch *b = l->batch;
     b->bulk = false;
     return session_queue_count(&l->ready) > 0 && passes < BULK_PASSES_MAX && !b->late && !b->cut &&
-           executed < b->commands_left && clock_tsc() < b->until_tsc;
+           executed < b->commands_left && clock_tsc() < b->until_tsc && lcore_advance_clock(l);
 }
 
 uint32_t batch_run(struct lcore *l)

@@ -113,8 +113,9 @@ void lcore_free(struct lcore *l);
 int lcore_run(void *lcore);
 /* One round without the idle ladder (tests drive this): true when it did something. */
 bool lcore_round(struct lcore *l);
-/* Sets the time of the worker and the keyspace. Call it after taking input, before that runs. */
-void lcore_read_clock(struct lcore *l);
+/* Call it before running input that was read from a socket in the middle of an iteration. Updates
+ * the time, or returns false after a stall: the input must then wait for the next iteration. */
+bool lcore_advance_clock(struct lcore *l);
 /* Behind qsbr_offline() and a wait: reads anew what may be gone by now, the configuration. */
 void lcore_online(struct lcore *l);
 /* When the next timer of any kind is due. */

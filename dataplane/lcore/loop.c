@@ -92,13 +92,21 @@ static hot_noinline void wall_clock_refresh(struct lcore *l)
 
 /* Another lcore may have moved the node's wall clock on. What it has seen expired is expired here.
  */
-void lcore_read_clock(struct lcore *l)
+static void lcore_read_clock(struct lcore *l)
 {
     struct worker *w = &l->worker;
     w->now_us = clock_now_us();
     if (likely_false(w->now_us >= l->wall_due_us))
         wall_clock_refresh(l);
     w->ks->now_ms = w->now_ms = clock_wall_ms();
+}
+
+bool lcore_advance_clock(struct lcore *l)
+{
+    if (clock_now_us() - l->net->now_us >= STALL_US)
+        return false;
+    lcore_read_clock(l);
+    return true;
 }
 
 /* Books the cycles since the last call on a stage's counter. */

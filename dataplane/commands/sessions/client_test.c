@@ -345,8 +345,7 @@ static void a_pause_is_told_when_it_holds(void **state)
         test_lcore_run(node, 1);
     }
     assert_string_equal(test_replies(a, NULL), "");
-    test_lcore_run(node, 2);
-    test_lcore_run(node, 0);
+    test_node_run(node);
     assert_string_equal(test_replies(a, NULL), "+OK\r\n");
     TEST_SAYS(b, "MULTI\r\nCLIENT PAUSE 1000 WRITE\r\nEXEC\r\n", "+OK\r\n+QUEUED\r\n*1\r\n+OK\r\n");
 }

@@ -532,6 +532,34 @@ static void a_transaction_can_end_its_own_pause(void **state)
     node_stop();
 }
 
+static void unpause_cancels_a_pause_that_waits(void **state)
+{
+    node_start(false);
+    key_take();
+    request(admin, "CLIENT PAUSE 60000 WRITE\r\n");
+    assert_true(test_is_waiting(admin));
+    SAYS("CLIENT UNPAUSE", OK);
+    key_give();
+    run_loops();
+    SAYS("SET k 1", OK);
+    node_stop();
+}
+
+static void a_postponed_pop_takes_nothing_for_a_client_that_has_left(void **state)
+{
+    node_start(false);
+    TEST_SAYS(admin, "RPUSH {a}k element\r\n", ":1\r\n");
+    key_take();
+    request(client, "BLPOP {a}k 0\r\n");
+    claim_then_pause();
+    run_loops();
+    test_stream_eof(client->stream);
+    pause_give();
+    run_loops();
+    TEST_SAYS(admin, "LLEN {a}k\r\n", ":1\r\n");
+    node_stop();
+}
+
 static void a_blocked_client_claims_nothing_during_a_pause(void **state)
 {
     node_start(false);
@@ -557,6 +585,8 @@ int main(void)
         cmocka_unit_test(concurrent_long_writes_keep_to_maxmemory),
         cmocka_unit_test(the_reply_to_a_pause_follows_earlier_writes),
         cmocka_unit_test(a_transaction_can_end_its_own_pause),
+        cmocka_unit_test(unpause_cancels_a_pause_that_waits),
+        cmocka_unit_test(a_postponed_pop_takes_nothing_for_a_client_that_has_left),
         cmocka_unit_test(a_blocked_client_claims_nothing_during_a_pause),
     };
     return cmocka_run_group_tests(tests, nullptr, nullptr);

@@ -3,11 +3,12 @@
 
 #define KEYS_CHECKED_MAX 64 /* a command with more keys waits for the whole batch */
 
-/* MONITOR and the Pub/Sub commands would observe the order of the remaining changes. CLUSTER
- * GETKEYSINSLOT and COUNTKEYSINSLOT read without a flag. */
+/* MONITOR and the Pub/Sub commands would observe the order of the remaining changes. CLIENT PAUSE
+ * promises that none follow. CLUSTER GETKEYSINSLOT and COUNTKEYSINSLOT read without a flag. */
 static bool depends_on_batch_end(const struct command *command)
 {
     return command->acl & ACL_PUBSUB || strcmp(command->full_name, "monitor") == 0 ||
+           strcmp(command->full_name, "client|pause") == 0 ||
            strstr(command->full_name, "keysinslot") != NULL;
 }
 

@@ -121,4 +121,5 @@ struct exec_node {
     struct hotkeys *hotkeys;
     struct apply_node *apply;
     _Atomic(uint64_t) slot_resets; /* slot_stats.h */
+    _Atomic(uint64_t) unpauses;    /* calls of CLIENT UNPAUSE: work_pause.c */
 };

@@ -93,6 +93,12 @@ static enum work_admission postpone(struct work *w, enum admit_decision decision
 /* Returns WORK_ADMITTED if the command has its claim again. */
 static enum work_admission resume(struct work *w)
 {
+    struct session *s = w->call.session;
+    /* A blocking command must not take an element for a client that has left. */
+    if (w->call.command->flags & CMD_BLOCKING && s->flags & SESSION_EOF)
+        session_close(s, true);
+    if (s->flags & SESSION_CLOSING)
+        return WORK_REJECTED;
     enum admit_decision decision = decide(w, nullptr);
     if (admit_waits(decision))
         return postpone(w, decision);
@@ -137,7 +143,8 @@ enum work_admission work_admit(struct work *w)
 
 bool work_may_continue_unclaimed(struct work *w)
 {
-    if (w->claim || !(w->call.command->flags & CMD_READONLY))
+    /* During shutdown, no loop runs that could end a hold. */
+    if (w->claim || !(w->call.command->flags & CMD_READONLY) || jobs_ending(w->call.worker))
         return true;
     enum admit_decision decision = admit_unclaimed_step(w->call.worker);
     w->missed_data |= decision == ADMIT_REFUSE;

@@ -2,6 +2,7 @@
  * were running or queued when the pause began. */
 #include <stdlib.h>
 #include "barrier.h"
+#include "exec_worker.h"
 #include "pause.h"
 #include "reserve.h"
 #include "visit.h"
@@ -18,6 +19,7 @@ struct pause_wait {
 void call_pause_clients(struct call *c, uint64_t duration_us, bool all)
 {
     struct work_pause *p = &c->work->pause;
+    p->unpauses = atomic_load(&c->worker->node->exec->unpauses);
     pause_extend(c->worker, duration_us, all);
     p->duration_us = duration_us > p->duration_us ? duration_us : p->duration_us;
     p->all |= all;
@@ -25,16 +27,34 @@ void call_pause_clients(struct call *c, uint64_t duration_us, bool all)
 
 void call_unpause_clients(struct call *c)
 {
-    atomic_store_explicit(&c->worker->node->pause_until_us, 0, memory_order_release);
+    atomic_fetch_add(&c->worker->node->exec->unpauses, 1);
+    atomic_store(&c->worker->node->pause_until_us, 0);
     if (c->work)
         c->work->pause = (struct work_pause){};
 }
 
-/* A long write may have outlasted the pause, which therefore counts from here. */
+static bool is_cancelled(const struct pause_wait *wait)
+{
+    return atomic_load(&wait->worker->node->exec->unpauses) != wait->pause.unpauses;
+}
+
+/* A long write may have outlasted the pause, which therefore counts from here. An UNPAUSE on
+ * another lcore counts itself before it clears the pause, and both sides are sequentially
+ * consistent: either its store follows this one, or the second check sees it. */
+static void pause_renew(const struct pause_wait *wait)
+{
+    if (is_cancelled(wait))
+        return;
+    pause_extend(wait->worker, wait->pause.duration_us, wait->pause.all);
+    atomic_thread_fence(memory_order_seq_cst);
+    if (is_cancelled(wait))
+        atomic_store(&wait->worker->node->pause_until_us, 0);
+}
+
 static void on_writes_ended(void *arg, uint64_t log_end)
 {
     struct pause_wait *wait = arg;
-    pause_extend(wait->worker, wait->pause.duration_us, wait->pause.all);
+    pause_renew(wait);
     (void)job_answer(wait->worker, wait->token);
     free(wait);
 }

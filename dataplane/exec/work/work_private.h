@@ -21,6 +21,7 @@ enum work_stage : uint8_t {
 /* What the command, or its transaction, has requested with CLIENT PAUSE. */
 struct work_pause {
     uint64_t duration_us; /* 0: nothing */
+    uint64_t unpauses;    /* of the node, when the pause began */
     bool all;
 };
 
