@@ -26,6 +26,7 @@ from tests.lib.cluster import Failed, Node, within
 from tests.lib.lasting_cuts import KEYS, SEQUENCES, Cluster, is_primary
 from tests.lib.partition import BUS, nft
 from tests.lib.resp import Client, Closed, Error
+from tests.lib.stock import open_bus_options
 
 TIMEOUT_MS, WINDOW_S = int(os.environ["TIMEOUT_MS"]), float(os.environ["WINDOW"])
 LONG_TIMEOUT_MS = 15000  # the default, for the sequence that depends on a handover
@@ -43,7 +44,8 @@ class Server(Node):
         self.log = Path(directory, "log")
         self.command = [*program, "--bind", host, "--bind-source-addr", host, "--dir", directory, "--logfile", str(self.log),
                         "--save", "", "--protected-mode", "no", "--repl-diskless-sync-delay", "0", "--cluster-enabled", "yes",
-                        "--cluster-node-timeout", str(TIMEOUT_MS), "--cluster-migration-barrier", "9"]
+                        "--cluster-node-timeout", str(TIMEOUT_MS), "--cluster-migration-barrier", "9",
+                        *open_bus_options(program[0])]
         stack.callback(self.kill)
         self.start()
 

@@ -13,7 +13,7 @@ from pathlib import Path
 
 from bench.suite.measure import FIRST_PORT, HOST, NODE_ARGUMENTS, START_SECONDS, STEP_SECONDS, running, user_ns
 from tests.lib.resp import Client, encode
-from tests.lib.stock import ask, info
+from tests.lib.stock import ask, info, open_bus_options
 
 Command = Sequence[object]
 END = b"the end of the batch"
@@ -72,7 +72,7 @@ def serving(options: argparse.Namespace, *directives: str) -> Iterator[list[Serv
         servers = []
         for port, (name, _, program) in enumerate((word.partition("=") for word in options.servers), FIRST_PORT):
             command = [program, *(NODE_ARGUMENTS if name == "slotwire" else ()), "--save", "", *directives, "--bind", HOST,
-                       "--port", str(port), "--dir", stack.enter_context(tempfile.TemporaryDirectory())]
+                       "--port", str(port), "--dir", stack.enter_context(tempfile.TemporaryDirectory()), *open_bus_options(program)]
             process = stack.enter_context(running(command, stdout=subprocess.DEVNULL))
             deadline = time.monotonic() + START_SECONDS
             while ask((HOST, port), "CONFIG", "RESETSTAT") != b"OK" or ask((HOST, port), "PING") != b"PONG":

@@ -13,6 +13,7 @@ from typing import NamedTuple
 
 from bench.suite.measure import NODE_ARGUMENTS
 from tests.lib.cluster import SLOTS, Node, ok, within
+from tests.lib.stock import open_bus_options
 
 HOST, FIRST_PORT = "127.0.0.1", 7000
 CLONE_NEWNET = 0x40000000
@@ -75,7 +76,8 @@ class Cluster:
     def __init__(self, kind: Kind, timeout_ms: int, stack: contextlib.ExitStack) -> None:
         self.kind = kind
         program = [kind.program, *(NODE_ARGUMENTS if kind.server in (OWN, WITH_SECRET) else ()), "--bind", HOST, "--save", "",
-                   "--repl-diskless-sync-delay", "0", "--cluster-enabled", "yes", "--cluster-node-timeout", str(timeout_ms)]
+                   "--repl-diskless-sync-delay", "0", "--cluster-enabled", "yes", "--cluster-node-timeout", str(timeout_ms),
+                   *open_bus_options(kind.program)]
         if kind.server == WITH_SECRET:
             secret = stack.enter_context(tempfile.NamedTemporaryFile("w"))
             print(secrets.token_hex(32), file=secret, flush=True)
