@@ -240,6 +240,19 @@ static void concurrent_scripts_do_not_disturb_each_other(void **)
     assert_int_not_equal(atol(replies(other) + 1), drawn);
 }
 
+static void each_lcore_draws_other_numbers(void **)
+{
+    struct test_node *two = test_node_new(2);
+    long drawn[2];
+    for (unsigned lcore = 0; lcore < 2; lcore++) {
+        struct test_client *c = test_connect(two, lcore);
+        TEST_SEND(c, "EVAL \"return math.random(1e9)\" 0\r\n");
+        drawn[lcore] = atol(test_replies(c, nullptr) + 1);
+    }
+    assert_int_not_equal(drawn[0], drawn[1]);
+    test_node_free(two);
+}
+
 /* ---- logs ---- */
 
 static unsigned lines_take(int fd, const char *wanted)
@@ -310,6 +323,7 @@ int main(void)
         TEST(concurrent_scripts_do_not_disturb_each_other),
         TEST(each_line_is_logged_once),
         TEST(a_denied_command_is_counted_once),
+        cmocka_unit_test(each_lcore_draws_other_numbers),
     };
     return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

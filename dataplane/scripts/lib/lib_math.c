@@ -2,11 +2,21 @@
 #include <lauxlib.h>
 #include <lualib.h>
 #include <math.h>
+#include <stdatomic.h>
 #include <stdint.h>
 #include "script_settings.h"
 
 /* The generator of POSIX lrand48(): a 48-bit state whose top 31 bits are the result. */
 static const uint64_t first_state = 0x1234abcd330e;
+
+/* Each Lua state starts elsewhere in the sequence, or the scripts of two lcores would draw the same
+ * numbers. The first one starts where Redis does. */
+static uint64_t initial_state(void)
+{
+    constexpr uint64_t STRIDE = 0x9e3779b97f4b; /* 2^48 divided by the golden ratio */
+    static _Atomic(uint64_t) states;
+    return first_state + STRIDE * atomic_fetch_add_explicit(&states, 1, memory_order_relaxed);
+}
 
 static uint64_t *generator(lua_State *L)
 {
@@ -51,7 +61,7 @@ void lib_math_open(lua_State *L)
     lua_pushliteral(L, LUA_MATHLIBNAME);
     lua_call(L, 1, 0);
     lua_getglobal(L, LUA_MATHLIBNAME);
-    *(uint64_t *)lua_newuserdata(L, sizeof(uint64_t)) = first_state;
+    *(uint64_t *)lua_newuserdata(L, sizeof(uint64_t)) = initial_state();
     lua_pushvalue(L, -1);
     lua_pushcclosure(L, math_random, 1);
     lua_setfield(L, -3, "random");
