@@ -163,6 +163,16 @@ static bool has_users(const struct config *effect, const struct user_digests *us
     return same;
 }
 
+/* Returns true if the user directives of old can stay. Their meaning depends on requirepass and
+ * acl-pubsub-default, for which the new file has the values of config. */
+static bool users_can_stay(const struct config *old, const struct config *config,
+                           const struct user_digests *users, bool *no_memory)
+{
+    struct config combined = *config;
+    combined.users = old->users;
+    return has_users(&combined, users, no_memory);
+}
+
 /* A directive whose lines do not add up to its value is written once, where it stood first. */
 static void rewrite_lines(const struct config *config, const struct user_digests *users,
                           const char *path, struct slice old, struct text *text)
@@ -171,7 +181,7 @@ static void rewrite_lines(const struct config *config, const struct user_digests
     int *written = counts_new();
     struct config *effect = text_effect(path, old, line_counts, &text->failed);
     struct config *scratch = config_new();
-    bool same_users = has_users(effect, users, &text->failed);
+    bool same_users = users_can_stay(effect, config, users, &text->failed);
     int port = config_option_find(slice_str("port")); /* of which a file may have one line only */
     while (old.len > 0 && !text->failed) {
         struct slice whole = whole_line_take(&old);

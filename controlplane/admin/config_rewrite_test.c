@@ -172,6 +172,16 @@ static void test_users(void **state)
     config_free(config);
 }
 
+static void test_user_lines_are_judged_by_the_new_directives(void **state)
+{
+    expect_rewritten("acl-pubsub-default allchannels\nuser ann on\n", "user ann on allchannels",
+                     "acl-pubsub-default resetchannels\n" GENERATED "user ann on allchannels\n");
+    expect_rewritten("user ann on\n", "acl-pubsub-default allchannels\nuser ann on resetchannels",
+                     GENERATED "acl-pubsub-default allchannels\nuser ann on resetchannels\n");
+    expect_rewritten("user default on nopass ~* &* +@all\n", "requirepass p",
+                     GENERATED "requirepass p\n");
+}
+
 static void test_nothing_has_no_line(void **state)
 {
     expect_rewritten("port 1\nreplicaof 10.0.0.1 6379\nmasterauth a\n", "port 1", "port 1\n");
@@ -485,6 +495,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_the_file_is_replaced, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_a_link_stays_one, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_refusals, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_user_lines_are_judged_by_the_new_directives, set_up,
+                                        tear_down),
         cmocka_unit_test_setup_teardown(test_memory_is_short, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_each_refusal_of_users_names_its_cause, set_up,
                                         tear_down),
