@@ -83,6 +83,9 @@ test_upgrade_as_root() {
   is_unprivileged && [ "$(service_cli get written)" = before ] || fail "setup-service --unprivileged"
   on_system sh -c '/usr/lib/slotwire/setup-service --root && systemctl daemon-reload && systemctl restart slotwire'
   [ "$(status_field Uid)" = 0 ] && [ "$(service_cli get written)" = before ] || fail "setup-service --root"
+  echo "Alias=edited.service" >> "$tree/etc/systemd/system/slotwire.service"
+  ! on_system /usr/lib/slotwire/setup-service --unprivileged 2>> "$work/service.log" || fail "an edited unit was accepted"
+  [ "$(on_system stat -c %U /etc/slotwire)" = root ] || fail "the user slotwire owns the configuration of root's node"
 }
 
 # Checks the running service, whose port needs no capability.
