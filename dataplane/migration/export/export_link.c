@@ -118,6 +118,8 @@ static size_t line_take(struct export *x)
         export_event_post(x->job, &event);
     else if (event.text[0] == '+')
         link_opened(x);
+    else if (strstr(event.text, "nknown command")) /* that error quotes the password */
+        export_fail(x, "Failed to AUTH to target node: it has no AUTH command");
     else
         export_fail(x, "Failed to AUTH to target node with masteruser and masterauth: %.180s",
                     event.text + 1);

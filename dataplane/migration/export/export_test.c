@@ -776,6 +776,14 @@ static void test_wrong_password(void **state)
     expect_failure("masterauth: WRONGPASS invalid");
 }
 
+static void test_missing_auth_command(void **state)
+{
+    test_node_config(f.node, "masterauth", "secret");
+    link_open();
+    target_sends("-ERR unknown command 'AUTH', with args beginning with: 'secret'\r\n");
+    expect_failure("it has no AUTH command");
+}
+
 static void test_endless_line(void **state)
 {
     link_open();
@@ -816,6 +824,7 @@ int main(void)
         cmocka_unit_test(test_end_at_any_step),
         TEST(test_messages),
         TEST(test_wrong_password),
+        TEST(test_missing_auth_command),
         TEST(test_endless_line),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
