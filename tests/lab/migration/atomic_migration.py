@@ -128,6 +128,22 @@ def expect_settled(what, primary, replica, twin=None):
     within(30, what + ": no hidden keys are left", lambda: stored_keys(replica) == visible_keys(primary))
 
 
+def drops_restored_pending_ids(server):
+    """Before 9.1.5, Valkey drops the pending ID of a deleted entry when it imports a stream. It still forwards the command
+    that restores the ID, which later versions and the node apply."""
+    version = info(server, "server").get("valkey_version")
+    return version is not None and tuple(map(int, version.split("."))) < (9, 1, 5)
+
+
+def acknowledge_deleted_entries(server, tags):
+    for (database, key), (kind, _, value) in keys_of(server, tags).items():
+        if kind == b"stream":
+            (entries, *_), groups = value
+            stored = {entry[0] for entry in entries}
+            acks = [["XACK", key, name, entry] for name, _, pending, _ in groups for entry, *_ in pending if entry not in stored]
+            server.pipeline([["SELECT", database[2:]], *acks, ["SELECT", 0]])
+
+
 def completed(migration, nodes, twin, rng):
     """Node 3 does its full resync during the import."""
     source, target = migration.source, migration.target
@@ -138,6 +154,8 @@ def completed(migration, nodes, twin, rng):
     follow(nodes[2], target)
     if isinstance(migration, Valkey):  # Valkey 9.1.0 omits the SELECT before a first change in database 0
         source.pipeline([["SELECT", 2], ["INCR", MOVED[0] + "in database 2"], ["SELECT", 0]])
+    if drops_restored_pending_ids(target):
+        acknowledge_deleted_entries(source, MOVED)
     # These writes are not random, because the target aborts the migration if one fails there.
     for i in range(100):
         tag = rng.choice(MOVED)
