@@ -461,11 +461,18 @@ static bool difference_of(struct call *c, struct algebra *a, struct zset_rows *r
 
 typedef bool (*algebra_fn)(struct call *c, struct algebra *a, struct zset_rows *rows);
 
+/* A sum is propagated as its result only up to this size in memory. Just a Redis or Valkey server
+ * with an unstable qsort() could round it differently, but a large result burdens every replica and
+ * the AOF, and can overrun the replicas' output buffers. */
+constexpr size_t SUM_RESULT_BYTES_MAX = 1 << 20;
+
 /* Returns true if a replica could reject the command, or store other scores. In an intersection,
  * Redis and earlier versions of Valkey take infinity times 0 for 0 only in the smallest source. */
-static bool result_is_propagated(const struct algebra *a, bool intersection)
+static bool result_is_propagated(const struct algebra *a, const struct zset *result,
+                                 bool intersection)
 {
-    return a->aggregate == AGGREGATE_COUNT || a->unportable || a->sum_varies ||
+    return a->aggregate == AGGREGATE_COUNT || a->unportable ||
+           (a->sum_varies && zset_mem_bytes(result) <= SUM_RESULT_BYTES_MAX) ||
            (intersection && a->has_nan_product);
 }
 
@@ -493,10 +500,10 @@ static void algebra_command(struct call *c, unsigned flags, algebra_fn result_of
             done = zset_rows_reply(&rows, a.with_scores);
         }
         zset_rows_free(&rows);
+        bool as_result = result && result_is_propagated(&a, result, result_of == intersection_of);
         if (!done)
             reply_error(c->reply, REPLY_OOM);
-        else if (result && zset_store(c, &c->keys[0], result, c->command->name) &&
-                 result_is_propagated(&a, result_of == intersection_of))
+        else if (result && zset_store(c, &c->keys[0], result, c->command->name) && as_result)
             propagate_stored(c, &c->keys[0]);
     }
     sources_free(&a);

@@ -59,6 +59,18 @@ static void test_order_of_a_sum(void **state)
     AS_COMMAND("ZUNIONSTORE d 3 i s i WEIGHTS 2 3 4");
 }
 
+/* One such result could make every replica resynchronise. */
+static void test_large_sum_stays_a_command(void **state)
+{
+    for (int i = 0; i < 1200; i++) {
+        char command[1100];
+        snprintf(command, sizeof(command), "ZADD a 0.1 m%01000d", i);
+        run(command);
+    }
+    AS_COMMAND("ZUNIONSTORE d 3 a a a");
+    AS_COMMAND("ZINTERSTORE d 3 a a a");
+}
+
 static void test_geo_stores(void **state)
 {
     run("GEOADD g 13 38 a 13.01 38 b 15 37 far");
@@ -123,6 +135,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_infinity_times_zero),
         TEST(test_order_of_a_sum),
+        TEST(test_large_sum_stays_a_command),
         TEST(test_geo_stores),
         TEST(test_sort_ties),
         TEST(test_trims_lose_their_limit),
