@@ -118,11 +118,12 @@ static void test_rules(void **state)
     assert_ptr_equal(change("on")->quota, first);
     const struct rules *rules = change("max-bytes-per-second=2kb");
     assert_string_equal(rules->text,
-                        "on max-bytes-per-second=2048 max-connections=3 resetchannels -@all");
+                        "on sanitize-payload max-bytes-per-second=2048 max-connections=3 "
+                        "resetchannels -@all");
     assert_ptr_not_equal(rules->quota, first);
     assert_ptr_equal(rules->quota->usage, first->usage);
     quota_put(first);
-    assert_string_equal(change("resetlimits")->text, "on resetchannels -@all");
+    assert_string_equal(change("resetlimits")->text, "on sanitize-payload resetchannels -@all");
     assert_non_null(change("max-requests-per-second=1")->quota);
     assert_null(change("max-requests-per-second=0")->quota);
     assert_non_null(change("max-connections=1")->quota);
