@@ -107,13 +107,16 @@ static void add_capabilities(struct replica *r, const struct replica_settings *s
     r->dual_offered = s->dual_channel && !r->dual_refused;
     char primary[sizeof("primary-id=") + REPL_ID_SIZE];
     snprintf(primary, sizeof(primary), "primary-id=%s", s->primary_id ? s->primary_id : "");
+    char own[sizeof("replica-id=") + REPL_ID_SIZE];
+    snprintf(own, sizeof(own), "replica-id=%s", s->replica_id ? s->replica_id : "");
     const char *const names[] = {"eof",
                                  "psync2",
                                  "json-bloom",
                                  "field-ttl",
                                  r->direct ? "slotwire-stream" : NULL,
                                  r->dual_offered ? "dual-channel" : NULL,
-                                 s->primary_id ? primary : NULL};
+                                 s->primary_id ? primary : NULL,
+                                 s->replica_id ? own : nullptr};
     struct slice words[1 + 2 * count_of(names)] = {slice_str("REPLCONF")};
     unsigned count = 1;
     for (size_t i = 0; i < count_of(names); i++) {

@@ -44,6 +44,7 @@ struct replica_settings {
     struct slice announce_ip;    /* replica-announce-ip; empty: none */
     struct slice node_id;        /* in the cluster; empty: none */
     const char *primary_id;      /* the primary's node ID in the cluster, or NULL */
+    const char *replica_id;      /* identifies this process outside a cluster, or NULL */
     uint16_t port;               /* the one that clients of this node use, or the announced one */
     uint64_t timeout_us;         /* repl-timeout */
     bool failover;               /* the one that is asked is to take over */

@@ -437,6 +437,7 @@ void repl_replica_step(struct repl_shell *s, struct replica_event *event)
         .announce_ip = slice_str(c->replica_announce_ip),
         .node_id = slice_str(s->node_id),
         .primary_id = s->primary_id[0] != '\0' ? s->primary_id : NULL,
+        .replica_id = s->node_id[0] == '\0' ? s->replica_id : nullptr,
         .port = (uint16_t)(c->replica_announce_port > 0 ? c->replica_announce_port : port),
         .timeout_us = (uint64_t)c->repl_timeout_s * 1000000,
         .failover = s->failover.state == REPL_FAILOVER_IN_PROGRESS,

@@ -202,7 +202,7 @@ static void places_tell(struct repl_shell *s)
     atomic_store_explicit(&s->host.shared->places, places, memory_order_release);
 }
 
-/* A cluster node keeps its ID when it restarts at another address. */
+/* A replica keeps its ID when its address changes, and a cluster node also when it restarts. */
 static bool may_be_same_replica(const struct replica_seat *a, const struct replica_seat *b)
 {
     if (a->node_id[0] != '\0' && strcmp(a->node_id, b->node_id) == 0)
@@ -211,8 +211,8 @@ static bool may_be_same_replica(const struct replica_seat *a, const struct repli
            strcmp(a->card.host, b->card.host) == 0;
 }
 
-/* Older links that may be the new replica's do not count as copies until their next ACK. They are
- * not closed, because NAT can give different replicas the same address. */
+/* Older links that may be the new replica's do not count as copies until they prove to be in use.
+ * They are not closed, because NAT can give different replicas the same address. */
 static void older_links_doubt(struct repl_shell *s, const struct replica_seat *seat)
 {
     for (uint32_t place = 0; place < REPL_REPLICAS_MAX; place++) {

@@ -71,6 +71,7 @@ struct repl_shell {
     uint64_t round_due_us;
     bool stopped;
     char node_id[REPL_ID_SIZE + 1], primary_id[REPL_ID_SIZE + 1]; /* in the cluster; empty: none */
+    char replica_id[REPL_ID_SIZE + 1]; /* random; replaces node_id outside a cluster */
     /* Our replicas: replication_primary.c. */
     struct primary primary;
     struct primary_actions actions;

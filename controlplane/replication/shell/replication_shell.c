@@ -27,6 +27,7 @@ struct repl_shell *repl_shell_new(const struct repl_host *host)
     random_secret(&seed, sizeof(seed));
     rng_seed(&s->rng, seed);
     repl_ids_renew(&s->ids, &s->rng);
+    memcpy(s->replica_id, s->ids.replid, sizeof(s->replica_id));
     primary_init(&s->primary, &s->ids, &s->rng);
     repl_replica_new(s);
     repl_lag_init(s);

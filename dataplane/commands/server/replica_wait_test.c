@@ -23,17 +23,34 @@ static void test_wait(void **state)
     TEST_SAYS(client, "MULTI\r\nWAIT 5 0\r\nEXEC\r\n", OK "+QUEUED\r\n*1\r\n:1\r\n");
 }
 
-/* The control thread doubts a link when another one arrives from the same address. */
-static void test_a_doubted_link_counts_after_its_next_ack(void **state)
+static void acknowledge(uint64_t offset)
+{
+    char ack[64];
+    snprintf(ack, sizeof(ack), "REPLCONF ACK %llu\r\n", (unsigned long long)offset);
+    ask(ack);
+}
+
+/* The control thread doubts a link when another one arrives from the same address. The first
+ * acknowledgements may have been sent before the replica left this one. */
+static void test_a_doubted_link_counts_after_it_acks_new_bytes(void **state)
 {
     ask("PSYNC ? -1\r\n");
     answer(REPLICA_CONTINUE, repl_log_end(log_of()));
-    TEST_SAYS(client, "SET a 1\r\n", OK);
-    ask("REPLCONF ACK 1000000\r\n");
-    atomic_store(&test_node_shared(node)->repl.replicas[0].doubted, true);
-    TEST_SAYS(client, "WAIT 1 0\r\n", "");
-    ask("REPLCONF ACK 1\r\n");
-    assert_string_equal(test_replies(client, NULL), ":1\r\n");
+    for (unsigned doubts = 0; doubts < 2; doubts++) {
+        TEST_SAYS(client, "SET a 1\r\n", OK);
+        atomic_store(&test_node_shared(node)->repl.replicas[0].doubted, true);
+        TEST_SAYS(client, "WAIT 1 0\r\n", "");
+        run();
+        test_replies(replica, nullptr);
+        uint64_t before = repl_log_end(log_of());
+        acknowledge(before);
+        acknowledge(before);
+        assert_string_equal(test_replies(client, nullptr), "");
+        assert_string_equal(test_replies(replica, nullptr),
+                            "*3\r\n$8\r\nREPLCONF\r\n$6\r\nGETACK\r\n$1\r\n*\r\n");
+        acknowledge(repl_log_end(log_of()));
+        assert_string_equal(test_replies(client, nullptr), ":1\r\n");
+    }
 }
 
 static void test_wait_ignores_future_offsets(void **state)
@@ -121,7 +138,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_wait),
         TEST(test_wait_ignores_future_offsets),
-        TEST(test_a_doubted_link_counts_after_its_next_ack),
+        TEST(test_a_doubted_link_counts_after_it_acks_new_bytes),
         TEST(test_wait_ends),
         TEST(test_wait_ends_with_the_role),
         TEST(test_waitaof),

@@ -53,6 +53,9 @@ static void set_capability(const struct call *c, struct replica_link *link, stru
     link->json_bloom |= slice_equal_word(value, "json-bloom");
     link->field_ttl |= slice_equal_word(value, "field-ttl") ||      /* ours */
                        slice_equal_word(value, "rdb-channel-repl"); /* Redis 8 */
+    const struct slice prefix = slice_str("replica-id=");
+    if (value.len == prefix.len + REPL_ID_SIZE && memcmp(value.data, prefix.data, prefix.len) == 0)
+        word_copy(link->node_id, slice_from(value.data + prefix.len, REPL_ID_SIZE));
 }
 
 /* Returns false, with an error reply, if the capability is primary-id=ID with the ID of another

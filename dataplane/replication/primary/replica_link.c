@@ -15,6 +15,7 @@
 #include "repl_log.h"
 #include "replicas_worker.h"
 #include "reserve.h"
+#include "shard_ack.h"
 #include "spill.h"
 #include "subscribe.h"
 #include "tracking.h"
@@ -605,6 +606,27 @@ static bool offset_grows(_Atomic(uint64_t) *at, uint64_t offset)
     return true;
 }
 
+/* Returns true if this acknowledgement proves that a doubted link is still in use. One that the
+ * replica sent before it left the link can arrive late, so it must cover bytes that were logged
+ * after the doubt. A GETACK provides them even while no client writes. */
+static bool doubt_resolve(struct replica_link *link, uint64_t offset, uint64_t end)
+{
+    struct repl_replica *place = replica_place(link);
+    if (!atomic_load(&place->doubted))
+        return false;
+    if (!link->is_challenged) {
+        link->is_challenged = true;
+        link->challenge_offset = end;
+        shard_ack_request(link->session->worker->node);
+        return false;
+    }
+    if (offset <= link->challenge_offset)
+        return false;
+    link->is_challenged = false;
+    atomic_store(&place->doubted, false);
+    return true;
+}
+
 void replica_link_ack(struct replica_link *link, uint64_t offset, uint64_t stored)
 {
     struct node *node = link->session->worker->node;
@@ -623,7 +645,7 @@ void replica_link_ack(struct replica_link *link, uint64_t offset, uint64_t store
     /* Writes from before the log began are at offset 0, which the first acknowledgement confirms.
      */
     more |= !atomic_exchange(&place->loaded, true);
-    more |= atomic_load(&place->doubted) && atomic_exchange(&place->doubted, false);
+    more |= doubt_resolve(link, offset, end);
     if (!more)
         return;
     for (uint64_t lcores = atomic_load(&node->repl.waiting_lcores); lcores; lcores &= lcores - 1)

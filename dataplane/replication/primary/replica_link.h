@@ -50,7 +50,7 @@ struct replica_link {
     /* What it has said of itself. */
     char host[REPL_HOST_SIZE]; /* "": where it connects from */
     uint16_t port;
-    char node_id[REPL_ID_SIZE + 1]; /* set-cluster-node-id; "": none */
+    char node_id[REPL_ID_SIZE + 1]; /* set-cluster-node-id or capa replica-id; "": none */
     bool eof, psync2;               /* capa */
     bool field_ttl;                 /* the same: it knows fields of hashes that expire */
     bool json_bloom;                /* the same: it has the types of module_keys.h */
@@ -92,6 +92,9 @@ struct replica_link {
     uint64_t spill_retry_us;                 /* after one could not be started */
     struct sync_ack sync; /* its last acknowledgement with SYNC; incarnation 0: none */
     uint64_t sync_tenure; /* in which that was recorded */
+    /* A doubted link (replication_shared.h) counts again when it acknowledges a later offset. */
+    bool is_challenged;
+    uint64_t challenge_offset;
 };
 
 /* Returns true for a backup or migration tool. Every server that can load our snapshots sends

@@ -152,6 +152,33 @@ def new_address():
         expect("WAIT for one more", primary.call("WAIT", copies + 1, 300), copies)
 
 
+def new_address_outside_a_cluster():
+    """The replica returns at another address, and an acknowledgement arrives late on its former connection."""
+    primary, replica = started(2)
+    with Relay(primary) as relay:
+        follow(replica, relay)
+        ok(primary, "SET", "key", 1)
+        expect("WAIT", primary.call("WAIT", 1, 0), 1)
+        former, offset = relay.primary_ends[0], info(primary)["master_repl_offset"]
+        ok(replica, "CONFIG", "SET", "replica-announce-ip", "10.0.0.2")
+        shut_down(*relay.replica_ends)
+        within(10, "the replica reconnects", lambda: info(primary, "stats")["sync_partial_ok"] == "1")
+        expect("WAIT", primary.call("WAIT", 1, 0), 1)
+        expect("WAIT for one more", primary.call("WAIT", 2, 1500), 1)
+        former.sendall(2 * ("REPLCONF ACK %s\r\n" % offset).encode())
+        expect("WAIT after the late acknowledgement", primary.call("WAIT", 2, 1500), 1)
+        expect("the links", info(primary)["connected_slaves"], "2")
+
+
+def shared_address():
+    """Behind NAT, two replicas can have one address. Both count, although no client writes."""
+    primary, *replicas = started(3, "replica-announce-ip 10.0.0.1", "replica-announce-port 6379", "repl-ping-replica-period 3600",
+                                 "repl-timeout 7200", "min-replicas-to-write 2")
+    for replica in replicas:
+        follow(replica, primary)
+    within(10, "both count", lambda: info(primary)["min_slaves_good_slaves"] == "2")
+
+
 def other_server():
     """Redis or Valkey is the primary, and then the middle of a chain, where it cannot tell the age of its data."""
     replica, root = started(2, "empty-primary-restart serve")
@@ -173,4 +200,5 @@ def other_server():
             server.kill()
 
 
-run_cases(slow_link, slow_link_above_a_chain, restricted_user, half_open_links, new_address, other_server)
+run_cases(slow_link, slow_link_above_a_chain, restricted_user, half_open_links, new_address, new_address_outside_a_cluster,
+          shared_address, other_server)
