@@ -201,7 +201,9 @@ static bool option_parse(int option, char *value)
         break;
     case 'r':
         options.request.replicas_plus_one = (unsigned)number + 1;
-        return number <= 3 && *end == '\0';
+        if (number > 3)
+            return false;
+        break;
     default:
         return false;
     }
