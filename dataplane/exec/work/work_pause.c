@@ -33,22 +33,17 @@ void call_unpause_clients(struct call *c)
         c->work->pause = (struct work_pause){};
 }
 
-static bool is_cancelled(const struct pause_wait *wait)
-{
-    return atomic_load(&wait->worker->node->exec->unpauses) != wait->pause.unpauses;
-}
-
 /* A long write may have outlasted the pause, which therefore counts from here. An UNPAUSE on
- * another lcore counts itself before it clears the pause, and both sides are sequentially
- * consistent: either its store follows this one, or the second check sees it. */
+ * another lcore counts itself before it clears the pause. The second check is a read-modify-write,
+ * so it either sees that count, or orders the renewal before the UNPAUSE's store. */
 static void pause_renew(const struct pause_wait *wait)
 {
-    if (is_cancelled(wait))
+    struct node *node = wait->worker->node;
+    if (atomic_load(&node->exec->unpauses) != wait->pause.unpauses)
         return;
     pause_extend(wait->worker, wait->pause.duration_us, wait->pause.all);
-    atomic_thread_fence(memory_order_seq_cst);
-    if (is_cancelled(wait))
-        atomic_store(&wait->worker->node->pause_until_us, 0);
+    if (atomic_fetch_add(&node->exec->unpauses, 0) != wait->pause.unpauses)
+        atomic_store(&node->pause_until_us, 0);
 }
 
 static void on_writes_ended(void *arg, uint64_t log_end)
