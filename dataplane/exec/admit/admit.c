@@ -284,7 +284,9 @@ enum admit_result admit(struct call *c)
  * pause needs no check, because CLIENT PAUSE waits for the stream's commands (work_pause.c). */
 static enum admit_decision decide_applied(struct call *c, struct admit_refusal *r)
 {
-    return admit_may_write(c) ? ADMIT_PASS : admit_refuse(r, admit_write_refusal(c));
+    /* Not admit_may_write(), which would note the keys as a client's and let them expire here. */
+    bool is_refused = admit_only_reads(c) && admit_flags(c) & CMD_WRITE;
+    return is_refused ? admit_refuse(r, admit_write_refusal(c)) : ADMIT_PASS;
 }
 
 enum admit_decision admit_again(struct call *c)

@@ -1,4 +1,5 @@
 /* Commands whose effect on a replica depends on their source: a primary, an AOF or a client. */
+#include <stdio.h>
 #include "command.h"
 #include "local_expiry.h"
 #include "testing/follower_fixture.h"
@@ -29,6 +30,26 @@ static void test_a_writable_replica_expires_its_own_keys(void **state)
     assert_int_equal(applied(), offset);
     feed("*2\r\n$7\r\nPERSIST\r\n$1\r\na\r\n"); /* the primary's key was only hidden */
     TEST_SAYS(client, "GET a\r\n", "$1\r\nb\r\n");
+}
+
+/* A time-sliced command is admitted again. That must not make its key one of the replica's own. */
+static void test_a_long_write_of_the_primary_does_not_expire_locally(void **state)
+{
+    constexpr unsigned MEMBERS = 600;
+    char text[32 + 16 * MEMBERS];
+    int len = sprintf(text, "*%u\r\n$4\r\nSADD\r\n$1\r\ns\r\n", 2 + MEMBERS);
+    for (unsigned i = 0; i < MEMBERS; i++)
+        len += sprintf(text + len, "$3\r\n%03u\r\n", i);
+    struct worker *w = test_worker(node, 0);
+    atomic_store(&test_node_shared(node)->follows, true);
+    ks_follow(w->ks->shared, true);
+    begin(SET_A_B);
+    feed(text);
+    feed("*3\r\n$7\r\nPEXPIRE\r\n$1\r\ns\r\n$3\r\n500\r\n");
+    test_node_advance(node, 1000);
+    run();
+    assert_int_equal(local_expiry_cycle(w, 100) + local_expiry_cycle(test_worker(node, 1), 100), 0);
+    TEST_SAYS(client, "DBSIZE\r\n", ":2\r\n");
 }
 
 /* proto-max-bulk-len limits only clients, not the primary. */
@@ -169,6 +190,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(test_a_writable_replica_expires_its_own_keys),
+        TEST(test_a_long_write_of_the_primary_does_not_expire_locally),
         TEST(test_strings_longer_than_those_of_clients),
         TEST(test_last_id_below_a_deleted_one),
         TEST(test_scripts_of_older_primaries),
