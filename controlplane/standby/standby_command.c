@@ -231,8 +231,8 @@ static bool await_site(struct standby *s, struct standby_command *c)
         reply(c->request, "-TRYAGAIN %s: %s", effect, obstacle);
     else if (site->awaited[0])
         reply(c->request,
-              "-TRYAGAIN %s: node %s is unreachable, or is Redis, Valkey or an earlier "
-              "slotwire",
+              "-TRYAGAIN %s: node %s is unreachable, or is Redis, Valkey or a slotwire older "
+              "than 0.6.0",
               effect, site->awaited);
     else
         reply(c->request, "-TRYAGAIN %s: no majority of this cluster's voters has answered",
