@@ -8,7 +8,8 @@ import random
 import subprocess
 import sys
 
-from tests.lab.migration.atomic_migration import (ABORTED, CANCELLED, KEPT, MOVED, OPTIONS, OWN, Valkey, expect_hidden,
+from tests.lab.migration.atomic_migration import (ABORTED, CANCELLED, KEPT, MOVED, OPTIONS, OWN, Valkey,
+                                                  acknowledge_deleted_entries, drops_restored_pending_ids, expect_hidden,
                                                   expect_settled, fill, follow, form, keys_of, node_id, ranges_of, serves,
                                                   slot_of)
 from tests.lib.cases import variant
@@ -60,8 +61,8 @@ def restricted(source, target):
 
 
 def comparable(client):
-    """Returns the moving keys. Valkey does not send all state of consumer groups, such as pending entries whose messages
-    are deleted, so only the group of the long stream and the consumers of the emptied one count."""
+    """Returns the moving keys. Valkey does not send all state of consumer groups, such as some consumers,
+    so only the group of the long stream and the consumers of the emptied one count."""
     def sent(name, data):
         if b"long" in name:
             return data
@@ -102,7 +103,10 @@ def completed(migration, early, late, rng):
     arrived = comparable(target)
     expect("keys that differ", {key for key in moved.keys() | arrived.keys() if moved.get(key) != arrived.get(key)}, set())
     expect("the counters", [arrived[name, MOVED[0].encode() + b"counter"][2] for name in ("db0", "db5")], [b"1", b"500"])
-    for replica in early + late:
+    expect("a deleted entry's pending ID", target.call("XPENDING", MOVED[0] + "emptied stream", "g")[0], 1)
+    for replica in sorted(early + late, key=lambda r: not isinstance(r, Ours)):
+        if not isinstance(replica, Ours) and drops_restored_pending_ids(replica):
+            acknowledge_deleted_entries(target, MOVED)
         within(30, "the replica serves the slots", lambda r=replica: serves(r, MOVED[0]))
         expect_settled("after the migration", target, replica)
 

@@ -421,13 +421,14 @@ def test_outgoing():
             ok(node, "REPLICAOF", address, port)
             await_link(node)
             expect("the key", node.call("GET", "key") == LARGE, True)
+            within(10, "the lag probe has its connection too", lambda: info(node, "replication")["replica_lag_ms"] != "-1")
             expect(f"kernel sockets to {address}", kernel_connections(host, f"dport = :{port}"), kernel_sockets)
 
         replicate("10.77.0.1", 6379, 0)
         replicate("fd77::1", 6379, 0)
         with Kernel(host, "protected-mode no", port=6380) as neighbour:
             ok(neighbour, "SET", "key", LARGE)
-            replicate(host.ip, 6380, 1)
+            replicate(host.ip, 6380, 2)
 
         # A rule, which the main table does not show, selects another interface.
         run("ip", "link", "add", "side", "master", "br0", "up", "type", "veth", "peer", "name", "eth1", "netns", host.holder.pid)
@@ -435,7 +436,7 @@ def test_outgoing():
            "ip addr add 10.77.0.102/32 dev eth1; ip link set eth1 up; "
            "ip route add 10.77.0.1 dev eth1 src 10.77.0.102 table 7; ip rule add to 10.77.0.1 table 7")
         expect("a client on the other interface", Client("10.77.0.102").call("GET", "key") == LARGE, True)
-        replicate("10.77.0.1", 6379, 1)
+        replicate("10.77.0.1", 6379, 2)
 
 
 def test_jumbo():
@@ -564,6 +565,7 @@ def test_pods():
         ok(local, "REPLICAOF", "NO", "ONE")
         ok(local, "REPLICAOF", primary.ip, 6400)
         await_link(local)
+        within(10, "the lag probe has its connection too", lambda: info(local, "replication")["replica_lag_ms"] != "-1")
         expect("kernel sockets to the primary", kernel_connections(node.machine, "dport = :6400"), kernel_sockets)
         ok(local, "REPLICAOF", "NO", "ONE")
 
@@ -585,7 +587,7 @@ def test_pods():
             with Shared(pod, *OPEN, "xdp-mode native") as node:
                 within(60, "a client is served", lambda: is_served(pod.ip))
                 expect("the next clients are served", [is_served(pod.ip) for _ in range(5)], [True] * 5)
-                replicate(node, 1)
+                replicate(node, 2)
                 expect("a later client is served", is_served(pod.ip), True)
                 within(60, "the node reports the detour", lambda: node.has_logged("miss the XDP hook"))
                 pod.route()
