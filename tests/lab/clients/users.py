@@ -45,7 +45,7 @@ def in_an_acl_file(node):
     add_user(node, "ann", "~*", "+@all")
     ok(node, "ACL", "SAVE")
     good = file.read_text()
-    assert re.search(r"(?m)^user ann on #[0-9a-f]* ~\* resetchannels \+@all$", good), good
+    assert re.search(r"(?m)^user ann on sanitize-payload #[0-9a-f]* ~\* resetchannels \+@all$", good), good
     ok(node, "ACL", "SETUSER", "ann", "-@all")
     ok(node, "ACL", "LOAD")
     ok(as_ann(node), "SET", "k", "v")
