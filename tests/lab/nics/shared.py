@@ -421,7 +421,7 @@ def test_outgoing():
             ok(node, "REPLICAOF", address, port)
             await_link(node)
             expect("the key", node.call("GET", "key") == LARGE, True)
-            within(10, "the lag probe has its connection too", lambda: info(node, "replication")["replica_lag_ms"] != "-1")
+            within(10, "the lag probe has its connection too", lambda: info(node, "everything")["replica_lag_ms"] != "-1")
             expect(f"kernel sockets to {address}", kernel_connections(host, f"dport = :{port}"), kernel_sockets)
 
         replicate("10.77.0.1", 6379, 0)
@@ -565,7 +565,7 @@ def test_pods():
         ok(local, "REPLICAOF", "NO", "ONE")
         ok(local, "REPLICAOF", primary.ip, 6400)
         await_link(local)
-        within(10, "the lag probe has its connection too", lambda: info(local, "replication")["replica_lag_ms"] != "-1")
+        within(10, "the lag probe has its connection too", lambda: info(local, "everything")["replica_lag_ms"] != "-1")
         expect("kernel sockets to the primary", kernel_connections(node.machine, "dport = :6400"), kernel_sockets)
         ok(local, "REPLICAOF", "NO", "ONE")
 
