@@ -328,8 +328,7 @@ def replication_faults(alerts):
 # ---- faults of a cluster ----
 
 def saturation(alerts, node):
-    spin = ("EVAL_RO", "local t = redis.call('TIME') repeat local n = redis.call('TIME') "
-            "until (n[1] - t[1]) * 1e6 + n[2] - t[2] > 20000", 0)
+    spin = ("EVAL_RO", "for i = 1, 3e6 do end", 0)  # about 20 ms; TIME stands still in a script
     client = Client(node.host)
 
     def keep_busy():
