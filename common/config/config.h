@@ -135,10 +135,6 @@ bool config_rename_add(struct config *config, struct slice from, struct slice to
                        char err[CONFIG_ERROR_SIZE]);
 /* The next of config->renames, where *at begins; false: there is none. */
 bool config_rename_next(const char **at, struct slice *from, struct slice *to);
-/* One line of user, without that word; its rules are looked at by common/users/users_file.h. Only
- * when booting. */
-bool config_user_add(struct config *config, const struct slice *words, int word_count,
-                     char err[CONFIG_ERROR_SIZE]);
 /* Relations between directives that no single one can check. */
 bool config_validate(const struct config *config, char err[CONFIG_ERROR_SIZE]);
 

@@ -44,7 +44,7 @@ struct replica_seat {
     /* With ask. */
     struct repl_replica_info card;
     char id[REPL_ID_SIZE + 1]; /* "": everything is wanted */
-    char node_id[REPL_ID_SIZE + 1]; /* in the cluster; "": not announced */
+    char node_id[REPL_ID_SIZE + 1]; /* a cluster node's or a random one; "": not announced */
     int64_t offset;            /* of the first byte wanted, from 1 on */
     bool takeover;             /* our primary: it wants to follow us from now on */
     bool eof;                  /* it takes payloads that end with a mark */

@@ -84,8 +84,8 @@ struct repl_replica {
     _Atomic(uint64_t) disk_offset;          /* its append-only file has so much; the same */
     _Atomic(uint64_t) ack_us;               /* monotonic; w: the link's lcore */
     _Atomic(uint64_t) payload_bytes;        /* of the snapshot that it reads, or 0; the same */
-    /* A newer link has the same address, and this one has not acknowledged since, so it may be that
-     * replica's dead connection. WAIT does not count it. Set by control, cleared by the lcore. */
+    /* A newer link has the same address or ID, so this one may be that replica's dead connection,
+     * and does not count. Set by control; cleared by the lcore when later bytes are acknowledged. */
     _Atomic(bool) doubted;
 };
 
