@@ -23,9 +23,11 @@
 #include "snapshot.h"
 #include "test_eal.h"
 
-static bool is_behind(const struct worker *w)
+/* Returns true if input from before the lcore's last poll may be unserved. The worker's own time is
+ * later than that poll. */
+static bool is_behind(struct worker *w)
 {
-    return lag_horizon_us(&w->lag) < w->now_us;
+    return lag_horizon_us(&w->lag) < container_from(w, struct lcore, worker)->net->now_us;
 }
 
 static void test_ping(void **state)
