@@ -5,6 +5,7 @@ usage: symbols.py BUILD_DIRECTORY
 
 The linker reports such a collision only if it needs that member of the archive for another symbol. Otherwise the
 library silently calls our function instead of its own."""
+import json
 import os
 import re
 import shlex
@@ -23,7 +24,8 @@ def defined(paths):
 
 def main(build):
     os.chdir(build)
-    link = subprocess.check_output(["ninja", "-t", "commands", "-s", "main/slotwire"], text=True)
+    commands = json.loads(subprocess.check_output(["ninja", "-t", "compdb", "-x"]))  # -x expands response files
+    link, = (entry["command"] for entry in commands if entry["output"] == "main/slotwire")
     inputs = {word for word in shlex.split(link) if word.endswith((".a", ".o")) and os.path.isfile(word)}
     libraries = set(filter(os.path.isabs, inputs))
     ours, theirs = defined(inputs - libraries), defined(libraries)
