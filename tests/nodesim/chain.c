@@ -4,6 +4,8 @@
 
 static constexpr uint64_t LINK_TIMEOUT_NS = 3 * SECONDS;
 static constexpr unsigned WRITES = 20;
+/* Enough for an lcore to apply and relay a command between two steps of the control thread. */
+static constexpr uint64_t CONTROL_STEP_NS = 2 * MS;
 
 /* Returns a replica other than these two, or the first of them if there is none. */
 static struct server *other_replica(struct server *a, const struct server *b)
@@ -43,8 +45,10 @@ static void failover_run(struct server *candidate, struct server *middle)
     history_extend(candidate);
     history_extend(leader);
     if (middle != candidate) {
+        process_starve_control(middle->process, CONTROL_STEP_NS * has(stalls));
         follow(middle, candidate);
         (void)is_linked(middle);
+        process_starve_control(middle->process, 0);
     }
     sleep_ns(20 * MS);
 }

@@ -22,6 +22,7 @@ RUN = pathlib.Path(__file__).resolve().parents[1] / "run"
 IMAGE = "tests/nodesim/node.so"
 SEEDS = {"seeds": ["--minutes", "4"],
          "hot": "--seeds 20 --episodes 1 --with hot,replicated,aof,stalls,tiny_sizes --without all".split(),
+         "chains": "--seeds 60 --episodes 2 --replicas 3 --with replicated,promotion,lcores,stalls --without all".split(),
          "reconcile": "--seeds 4 --with reconcile --without audit".split(),
          "cuts": ["--known"]}
 
@@ -37,6 +38,8 @@ MUTANTS = (
     ("seeds", "repl_merge.c", "(l, part->last_database)", "(l, part->first_database)"),
     ("seeds", "list_block.c", "end_name(from_head), end_name(to_head));", "end_name(from_head), end_name(from_head));"),
     ("seeds", "turn.c", "t->wanted && !t->claim", "false"),
+    ("chains", "replication_link.c", "        name_follow(s, a);\n",
+     "channels_hand_over(s, link); name_follow(s, a); return;"),
     ("seeds", "loop.c", "work = true;\n        lcore_read_clock(l);", "work = true;"),
     ("hot", "slot_lock.c", "        pause_before(i);\n        uint32_t state", "        return false;\n        uint32_t state"),
     ("hot", "repl_feed.c", "f->open.seq < stamp || ", ""),

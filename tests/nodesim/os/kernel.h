@@ -52,6 +52,7 @@ struct thread {
     uint64_t stalls_paid_ns; /* when it will have run for as long as it was stalled */
     uint64_t stage_stall_ns; /* process_stall_at_stage(); 0: none is due */
     unsigned stages_left;    /* until that stall */
+    uint64_t step_stall_ns;  /* process_starve_control() */
     bool ended;
     char name[16];
     char locals[THREAD_LOCALS_MAX];

@@ -114,6 +114,9 @@ void process_pause(struct process *p, uint64_t ns);
 /* Stalls each lcore once, when it has passed that many boundaries between the stages of its loop.
  */
 void process_stall_at_stage(struct process *p, unsigned stages, uint64_t ns);
+/* Stalls the control thread for up to that long at each ordered atomic access and system call, so
+ * that the lcores act on its mail before its next step. 0 ends that. */
+void process_starve_control(struct process *p, uint64_t ns);
 void process_resume(struct process *p);
 /* Kills the host's processes without a packet to their peers, and loses unsynced writes. The host
  * stays off until the scenario clears `off`. */

@@ -236,6 +236,8 @@ static inline void work(uint64_t ns, const void *site)
     if (current == NULL || current->process->image == NULL)
         return;
     current->work_ns += ns * tuning.cpu_slowness;
+    if (current->step_stall_ns > 0)
+        sleep_ns(rng_magnitude(&os_rng, current->step_stall_ns));
     if (points_left-- == 0)
         preempt(site);
 }
@@ -261,6 +263,12 @@ void process_stall_at_stage(struct process *p, unsigned stages, uint64_t ns)
         t->stages_left = stages;
         t->stage_stall_ns = ns;
     }
+}
+
+void process_starve_control(struct process *p, uint64_t ns)
+{
+    for (struct thread *t = p->threads; t != nullptr; t = t->next)
+        t->step_stall_ns = strcmp(t->name, "main") == 0 ? ns : 0;
 }
 
 void system_call(void)
