@@ -107,6 +107,9 @@ static void test_the_target_refuses(void **state)
                 "\r\n");
     answer(0, "-ERR invalid DB index\r\n+OK\r\n");
     assert_replied("-ERR Target instance replied with error: ERR invalid DB index\r\n");
+    SEND("MIGRATE 10.0.0.2 7001 b 0 1000 AUTH secret");
+    answer(0, "-ERR unknown command 'AUTH', with args beginning with: 'secret' \r\n+OK\r\n+OK\r\n");
+    assert_replied("-ERR Target instance replied with error: ERR unknown command 'AUTH'\r\n");
     SAYS("EXISTS b", ":1\r\n");
 }
 

@@ -238,6 +238,10 @@ static bool send_step(struct migrate *m)
 
 static void refused(struct migrate *m, const char *line)
 {
+    /* The rest of this error quotes the password. */
+    static const char no_auth[] = "-ERR unknown command 'AUTH'";
+    if (strncmp(line, no_auth, strlen(no_auth)) == 0)
+        line = no_auth;
     m->link->database = -1;
     if (m->error[0] == '\0')
         snprintf(m->error, sizeof(m->error), "ERR Target instance replied with error: %s",

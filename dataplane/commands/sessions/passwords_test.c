@@ -31,6 +31,7 @@ static const struct carrier {
     {2, {"ACL", "DRYRUN", "default", "AUTH", "user", PASSWORD}},
     {2, {"ACL", "SETUSER", "user", "on", ">" PASSWORD}},
     {2, {"CONFIG", "SET", "hz", "10", "masterauth", PASSWORD, "maxmemory", "0"}},
+    {2, {"CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", "0", "5", "NODE", "id", "AUTH", "u", PASSWORD}},
 };
 
 enum change : uint8_t { UNCHANGED, MISSING, ADDED, MISSPELT, SPLIT_PASSWORD, CHANGES };
@@ -149,6 +150,9 @@ static void other_arguments_are_shown(void **)
     assert_non_null(
         strstr(shown, "\"2\" \"AUTH\" \"(redacted)\" \"(redacted)\" \"SETNAME\" \"n\""));
     assert_non_null(strstr(shown, "\"GET\" \"auth\""));
+    TEST_SEND(client, "COMMAND GETKEYS CLUSTER MIGRATESLOTS SLOTSRANGE 0 5 NODE a NOEVICT "
+                      "SLOTSRANGE 6 7 NODE b\r\n");
+    assert_non_null(strstr(test_replies(watcher, nullptr), "\"7\" \"NODE\" \"b\"\r\n"));
 }
 
 /* Client libraries log error replies. */

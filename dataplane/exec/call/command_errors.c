@@ -24,7 +24,8 @@ static void upper_case(const char *name, char *to, size_t size)
 /* rename-command can make these commands unknown, while clients still send them passwords. */
 static bool may_carry_secret(struct slice name)
 {
-    static const char *const names[] = {"auth", "hello", "migrate", "acl", "config", "command"};
+    static const char *const names[] = {"auth",   "hello",   "migrate", "acl",
+                                        "config", "command", "cluster"};
     for (size_t i = 0; i < count_of(names); i++) {
         if (slice_equal_word(name, names[i]))
             return true;

@@ -1,6 +1,7 @@
 #include "redact.h"
 #include <string.h>
 #include "config.h"
+#include "numbers.h"
 
 /* Each redactor changes a command's arguments in place. */
 typedef void redactor(struct slice *argv, uint32_t argc);
@@ -66,6 +67,22 @@ static void redact_migrate(struct slice *argv, uint32_t argc)
     }
 }
 
+/* CLUSTER MIGRATESLOTS SLOTSRANGE first last ... NODE id [NOEVICT] ... The node rejects the option
+ * AUTH user password of Valkey 9.2, but logs the command. */
+static void redact_migrateslots(struct slice *argv, uint32_t argc)
+{
+    uint64_t slot;
+    for (uint32_t i = 2; i < argc; i++) {
+        if (slice_equal_word(argv[i], "node")) {
+            i++;
+        } else if (!slice_equal_word(argv[i], "slotsrange") &&
+                   !slice_equal_word(argv[i], "noevict") && !parse_u64(argv[i], &slot)) {
+            redact_rest(argv, argc, i);
+            return;
+        }
+    }
+}
+
 /* CONFIG SET name value [name value ...]. An unknown name may be a misspelt secret directive, or a
  * misplaced password. */
 static void redact_config(struct slice *argv, uint32_t argc)
@@ -112,6 +129,7 @@ static redactor *redactor_of(const struct command *cmd, const struct slice *argv
         {"auth", redact_auth},
         {"hello", redact_hello},
         {"migrate", redact_migrate},
+        {"cluster|migrateslots", redact_migrateslots},
         {"config|set", redact_config},
         {"acl|setuser", redact_user},
         {"acl|getuser", redact_user},
