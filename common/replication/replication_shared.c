@@ -2,6 +2,7 @@
 #include "log_output.h"
 #include "check.h"
 #include "keyhash.h"
+#include "replica_is_good.h"
 
 const struct repl_view *repl_view_publish(struct repl_shared *shared, const struct repl_view *view)
 {
@@ -82,9 +83,7 @@ unsigned repl_replicas_good(struct repl_shared *shared, uint64_t now_us, uint64_
     unsigned count = 0;
     for (unsigned i = 0; i < places(shared); i++) {
         struct repl_replica *r = &shared->replicas[i];
-        uint64_t heard_us = atomic_load_explicit(&r->ack_us, memory_order_relaxed);
-        count += repl_replica_has(r, 0) && !atomic_load(&r->doubted) &&
-                 (now_us <= heard_us || (now_us - heard_us) / 1000000 <= max_lag_s);
+        count += repl_replica_is_good(r, now_us, max_lag_s) && !atomic_load(&r->doubted);
     }
     return count;
 }

@@ -6,6 +6,7 @@
 #include "clock.h"
 #include "config.h"
 #include "log.h"
+#include "replica_is_good.h"
 #include "replication_private.h"
 #include "reserve.h"
 
@@ -216,9 +217,37 @@ static bool may_be_same_replica(const struct replica_seat *a, const struct repli
 static void older_links_doubt(struct repl_shell *s, const struct replica_seat *seat)
 {
     for (uint32_t place = 0; place < REPL_REPLICAS_MAX; place++) {
-        if (s->seats[place] != nullptr && may_be_same_replica(seat, s->seats[place]))
-            atomic_store(&s->host.shared->replicas[place].doubted, true);
+        if (s->seats[place] != nullptr && may_be_same_replica(seat, s->seats[place]) &&
+            !atomic_exchange(&s->host.shared->replicas[place].doubted, true))
+            s->arrivals[place].doubted_by = s->arrivals[seat->place].number;
     }
+}
+
+/* Returns true if the link counted just before the link with that number arrived. */
+static bool counted_before(const struct repl_shell *s, uint32_t place, uint64_t number)
+{
+    return s->seats[place] != nullptr && s->arrivals[place].number < number &&
+           (!atomic_load(&s->host.shared->replicas[place].doubted) ||
+            s->arrivals[place].doubted_by >= number);
+}
+
+/* Links that once counted together are different replicas, so they count without the newer ones.
+ * Behind NAT or a proxy, each arrival would otherwise stop writes until the doubts are resolved. */
+static unsigned good_replicas_count(const struct repl_shell *s, uint64_t now_us)
+{
+    struct repl_replica *replicas = s->host.shared->replicas;
+    uint64_t lag_s = (uint64_t)config_get()->min_replicas_max_lag_s;
+    unsigned most = repl_replicas_good(s->host.shared, now_us, lag_s);
+    for (uint32_t older = 0; older < REPL_REPLICAS_MAX; older++) {
+        if (s->seats[older] == nullptr || !atomic_load(&replicas[older].doubted))
+            continue;
+        unsigned count = 0;
+        for (uint32_t place = 0; place < REPL_REPLICAS_MAX; place++)
+            count += counted_before(s, place, s->arrivals[older].doubted_by) &&
+                     repl_replica_is_good(&replicas[place], now_us, lag_s);
+        most = count > most ? count : most;
+    }
+    return most;
 }
 
 static void place_take(struct repl_shell *s, struct replica_seat *seat)
@@ -226,6 +255,7 @@ static void place_take(struct repl_shell *s, struct replica_seat *seat)
     struct repl_replica *r = &s->host.shared->replicas[seat->place];
     struct repl_replica_info *card = must_malloc(sizeof(*card));
     *card = seat->card;
+    s->arrivals[seat->place].number = ++s->arrival_count;
     older_links_doubt(s, seat);
     s->seats[seat->place] = seat;
     atomic_store_explicit(&r->doubted, false, memory_order_relaxed);
@@ -396,9 +426,8 @@ void repl_primary_round(struct repl_shell *s, uint64_t now_us)
     dual_syncs_expire(&s->dual, config_get(), s->host.log(s->host.arg).end, now_us);
     step(s, &event);
     ping(s, now_us);
-    uint64_t lag_s = (uint64_t)config_get()->min_replicas_max_lag_s;
-    atomic_store_explicit(&s->host.shared->good_replicas,
-                          repl_replicas_good(s->host.shared, now_us, lag_s), memory_order_relaxed);
+    atomic_store_explicit(&s->host.shared->good_replicas, good_replicas_count(s, now_us),
+                          memory_order_relaxed);
 }
 
 /* ---- at the node's end ---- */

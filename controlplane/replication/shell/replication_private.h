@@ -76,6 +76,11 @@ struct repl_shell {
     struct primary primary;
     struct primary_actions actions;
     struct replica_seat *seats[REPL_REPLICAS_MAX];
+    /* Links are numbered as they arrive. doubted_by is the first one that made a place doubted. */
+    uint64_t arrival_count;
+    struct {
+        uint64_t number, doubted_by;
+    } arrivals[REPL_REPLICAS_MAX];
     struct snapshot_news *news; /* the snapshot's, while it is acted on; NULL: none */
     uint16_t snapshot_database; /* from its last SNAPSHOT_CUT */
     struct dual_syncs dual;

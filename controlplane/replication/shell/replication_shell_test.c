@@ -262,6 +262,43 @@ static void test_pings(void **state)
     tell(0, &seats[0]->gone);
 }
 
+static void seat_loads(unsigned seat)
+{
+    struct repl_replica *r = &shared->replicas[seats[seat]->place];
+    atomic_store(&r->state, REPL_REPLICA_ONLINE);
+    atomic_store(&r->loaded, true);
+}
+
+static unsigned good_after_s(unsigned seconds)
+{
+    repl_shell_round(shell, clock_now_us() + seconds * UINT64_C(1000000));
+    return atomic_load(&shared->good_replicas);
+}
+
+/* Behind a proxy, all replicas have one address. Each arrival makes the older links doubted. */
+static void test_an_arrival_does_not_lower_the_good_replicas(void **state)
+{
+    for (unsigned i = 0; i < SEATS; i++)
+        seats[i]->card.port = 6379;
+    tell(0, &seats[0]->ask);
+    seat_loads(0);
+    tell(1, &seats[1]->ask);
+    assert_int_equal(good_after_s(1), 1);
+    seat_loads(1);
+    assert_int_equal(good_after_s(2), 1); /* both may be one replica */
+    atomic_store(&shared->replicas[seats[0]->place].doubted, false);
+    assert_int_equal(good_after_s(3), 2);
+    tell(2, &seats[2]->ask);
+    assert_int_equal(good_after_s(4), 2);
+    seat_loads(2);
+    assert_int_equal(good_after_s(5), 2);
+    tell(1, &seats[1]->gone);
+    assert_int_equal(good_after_s(6), 1);
+    assert_int_equal(good_after_s(20), 0); /* beyond min-replicas-max-lag */
+    tell(0, &seats[0]->gone);
+    tell(2, &seats[2]->gone);
+}
+
 static void on_held(void *arg, uint64_t offset)
 {
     offset_held = offset;
@@ -653,6 +690,7 @@ int main(void)
         TEST(test_the_log_is_kept_only_for_repl_timeout),
         TEST(test_the_log_is_kept_only_up_to_the_limit),
         TEST(test_pings),
+        TEST(test_an_arrival_does_not_lower_the_good_replicas),
         TEST(test_no_ping_while_writes_are_held),
         TEST(test_failover_needs_an_address),
         TEST(test_no_other_role_while_failing_over),
