@@ -11,6 +11,13 @@ bool number_is_portable(struct slice text)
     return text.len > 0 && text.data[text.len - 1] != '(';
 }
 
+bool result_fits_replicas(const struct call *c, uint64_t bytes)
+{
+    constexpr unsigned results_per_limit = 8; /* by default, that is below the soft limit too */
+    uint64_t limit = c->worker->config->client_output_limit[CLIENT_REPLICA].hard_bytes;
+    return limit == 0 || bytes <= limit / results_per_limit;
+}
+
 void propagate_stored(struct call *c, const struct key *key)
 {
     if (!call_has_changed(c))

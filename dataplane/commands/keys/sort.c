@@ -47,6 +47,7 @@ struct sorting {
     bool unportable;      /* a weight: number_is_portable() */
     bool has_tie;         /* only for STORE: weights_have_tie() */
     bool read_field_ttls; /* a pattern has named a hash that has fields with a TTL */
+    uint64_t log_bytes;   /* about what the stored result would take in the replication log */
     struct text_block *texts;
     uint8_t *name; /* of the key that a pattern gives */
     size_t name_size;
@@ -384,6 +385,7 @@ static void result_push(struct sorting *w, struct list *result, struct slice val
     quicklist_set_depth(&result->elements, limits.list_compress_depth);
     if (!value.data)
         value = slice_from("", 0);
+    w->log_bytes += value.len + sizeof("$1000\r\n\r\n");
     if (limits.list_compress_depth && value.len <= QUICKLIST_BUFFER_BYTES) {
         uint32_t cost = (uint32_t)(value.len / QUICKLIST_BYTES_PER_COST);
         w->compression_cost += cost;
@@ -418,7 +420,10 @@ static bool result_is_propagated(const struct sorting *w)
     const struct call *c = w->call;
     const struct sort *s = &w->sort;
     /* Expired fields were skipped, not deleted. Later servers would reject such a weight. */
-    if (w->read_field_ttls || w->unportable || w->has_tie)
+    if (w->read_field_ttls || w->unportable)
+        return true;
+    /* slotwire nodes break ties alike, except by the internal order of a set. */
+    if (w->has_tie && (w->type == OBJ_SET || result_fits_replicas(c, w->log_bytes)))
         return true;
     /* A Redis 7.0 replica in a cluster would reject the patterns. */
     return c->worker->node->cluster && (s->get_count > 0 || sort_reads_any_key(c->argv, c->argc));

@@ -195,7 +195,8 @@ static bool result_is_propagated(const struct call *c, const struct geo_search *
      * decide which places COUNT drops, and so does an unstable sort. */
     bool depends_on_distances = s->store_distance || r->has_borderline || is_cut;
     bool has_duplicates = zset_count(z) < r->count; /* on which Redis fails an assertion */
-    return depends_on_distances || has_duplicates || s->shape.polygon || !numbers_are_portable(c);
+    return (depends_on_distances && result_fits_replicas(c, zset_mem_bytes(z))) || has_duplicates ||
+           s->shape.polygon || !numbers_are_portable(c);
 }
 
 static void results_store(struct call *c, const struct geo_search *s, const struct results *r)

@@ -98,6 +98,25 @@ static void test_sort_ties(void **state)
     AS_COMMAND("SORT l BY w_* ALPHA STORE d");
 }
 
+/* Such a result would disconnect the replicas. Only the order of a set leaves no choice. */
+static void test_result_near_the_output_limit_stays_a_command(void **state)
+{
+    test_node_config(node, "client-output-buffer-limit", "replica 8kb 0 0");
+    run("SADD s 2 1\r\nRPUSH l 2 1\r\nSETRANGE v_1 2000 x");
+    for (int i = 0; i < 2; i++) {
+        char command[1100];
+        snprintf(command, sizeof(command), "GEOADD g 13 38 m%01000d", i);
+        run(command);
+    }
+    AS_COMMAND("SORT l BY w_* ALPHA GET v_* STORE d");
+    AS_RESULT("SORT l BY w_* ALPHA STORE d", "RPUSH d 2 1");
+    assert_non_null(strstr(run("SORT s BY w_* ALPHA GET v_* STORE d"), "DEL d\nRPUSH d "));
+    AS_COMMAND("GEORADIUS g 13 38 10 km STOREDIST d");
+    AS_COMMAND("GEOSEARCHSTORE d g FROMLONLAT 13 38 BYRADIUS 10 km COUNT 2");
+    test_node_config(node, "client-output-buffer-limit", "replica 0 0 0");
+    AS_SOME_RESULT("GEORADIUS g 13 38 10 km STOREDIST d");
+}
+
 static void test_trims_lose_their_limit(void **state)
 {
     test_node_config(node, "stream-node-max-entries", "1");
@@ -138,6 +157,7 @@ int main(void)
         TEST(test_large_sum_stays_a_command),
         TEST(test_geo_stores),
         TEST(test_sort_ties),
+        TEST(test_result_near_the_output_limit_stays_a_command),
         TEST(test_trims_lose_their_limit),
         TEST(test_entries_read_is_limited),
         TEST(test_move_replace),
