@@ -81,7 +81,7 @@ static void peer_send(struct test_stream *t, uint16_t type, const struct peer *p
 {
     uint8_t frame[FRAME];
     frame_write(frame, type, peer);
-    memset(frame + BUS_AT_RECORD_VERSION, 0, BUS_AT_PPORT - BUS_AT_RECORD_VERSION);
+    memset(frame + BUS_AT_RECORD_VERSION, 0xff, BUS_AT_PPORT - BUS_AT_RECORD_VERSION);
     test_stream_push(t, frame, FRAME);
     bench_run();
 }
@@ -99,6 +99,24 @@ static void test_pong_of_the_lcore(void **state)
             t,
             cluster_pong_in(pong, peers[i].flags ? CLUSTER_DIALECT_VALKEY : CLUSTER_DIALECT_PLAIN),
             peers[i].is_ours);
+    }
+}
+
+/* Where the record version is, 0.5.0 has zeros, or a fourth peer's digest with its top bit set. */
+static void test_an_older_release_gets_no_pong(void **state)
+{
+    static const uint32_t digests[] = {0, UINT32_MAX};
+    for (size_t i = 0; i < count_of(digests); i++) {
+        uint8_t frame[FRAME];
+        size_t len;
+        struct test_stream *t = bench_accept_one();
+        frame_write(frame, BUS_MEET, &peers[0]);
+        memset(frame + BUS_AT_RECORD_VERSION, 0, BUS_AT_PPORT - BUS_AT_RECORD_VERSION);
+        bus_store32(frame + BUS_AT_RECORD_VERSION, digests[i]);
+        test_stream_push(t, frame, FRAME);
+        bench_run();
+        free(test_stream_take(t, &len));
+        assert_int_equal(len, 0);
     }
 }
 
@@ -146,6 +164,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_only_our_values_are_read),
         BENCH_TEST(test_pong_of_the_lcore),
+        BENCH_TEST(test_an_older_release_gets_no_pong),
         BENCH_TEST(test_every_type_after_the_first_reply),
         BENCH_TEST(test_published_message_keeps_its_body_and_count),
     };

@@ -59,7 +59,7 @@ static const struct cluster_pong *pong_now(const struct bus_links *l)
 bool bus_end_answer(struct bus_end *e, const struct bus_message *m)
 {
     const struct cluster_pong *pong = pong_now(e->all);
-    if (!pong || !cluster_pong_answers(pong, m))
+    if (!pong || !cluster_pong_answers(pong, m) || bus_sender_is_too_old(m))
         return false;
     if (bus_end_sends(e)) {
         e->pong_due = true;

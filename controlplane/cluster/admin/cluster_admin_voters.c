@@ -45,8 +45,8 @@ static bool nodes_check(struct cluster *c, const struct cluster_admin *admin,
     for (uint32_t i = 0; needs_all && i < c->node_count; i++) {
         const struct cluster_node *n = c->nodes[i];
         if (n != c->self && (n->sync.able || n->sync.unable) && !n->voters.able)
-            return REFUSE("Node %s does not support explicit voters: it runs Redis, Valkey or an "
-                          "older slotwire version. Upgrade or remove it",
+            return REFUSE("Node %s does not support explicit voters: it runs Redis or Valkey. "
+                          "Replace or remove it",
                           n->id);
     }
     for (uint32_t i = 0; i < c->node_count; i++) {

@@ -200,8 +200,8 @@ static void set_that_tolerates_no_failure_is_reported(void **state)
     SHOWS(PRIMARY, "the loss of any voter stops the cluster", "voters");
 }
 
-/* Sends node `to` a PING of node `from` without the flag, as an older version would. */
-static void old_ping_inject(unsigned from, unsigned to)
+/* Sends node `to` a PING of node `from` with these flags, and without a record version. */
+static void ping_inject(unsigned from, unsigned to, uint8_t mflags)
 {
     static uint8_t frame[BUS_HEADER_SIZE], slots[BUS_SLOTS_SIZE];
     struct bus_writer w;
@@ -209,7 +209,7 @@ static void old_ping_inject(unsigned from, unsigned to)
                                  .port = 6379,
                                  .cport = 16379,
                                  .flags = BUS_NODE_MASTER,
-                                 .mflags = BUS_MFLAG_SYNC | BUS_MFLAG_HANDOVER,
+                                 .mflags = mflags,
                                  .current_epoch = 1000,
                                  .sender = (const uint8_t *)id(from),
                                  .slots = slots};
@@ -217,22 +217,34 @@ static void old_ping_inject(unsigned from, unsigned to)
     assert_true(test_net_inject(net, from, to, slice_from(frame, bus_write_end(&w))));
 }
 
-static void older_member_prevents_the_set(void **state)
+static void redis_member_prevents_the_set(void **state)
 {
     spare_join();
     test_net_pause(net, SPARE, 500);
     test_net_run(net, 20);
-    old_ping_inject(SPARE, PRIMARY);
+    ping_inject(SPARE, PRIMARY, 0);
     test_net_run(net, 20);
     SHOWS(PRIMARY, "does not support explicit voters", "voters set %s", id(PRIMARY));
 }
 
-static void older_node_is_not_heard_afterwards(void **state)
+static void redis_node_is_not_heard_afterwards(void **state)
 {
     spare_join();
     site_set();
     unsigned alarms = test_net_alarms(net);
-    old_ping_inject(SPARE, PRIMARY);
+    ping_inject(SPARE, PRIMARY, 0);
+    test_net_run(net, 20);
+    assert_int_equal(test_net_alarms(net), alarms + 1);
+    assert_true(cluster_current_epoch(test_net_node(net, PRIMARY)) < 1000);
+}
+
+static void release_0_5_0_is_never_heard(void **state)
+{
+    spare_join();
+    unsigned alarms = test_net_alarms(net);
+    for (unsigned i = 0; i < 2; i++)
+        ping_inject(SPARE, PRIMARY,
+                    BUS_MFLAG_HANDOVER | BUS_MFLAG_SYNC | BUS_MFLAG_CONCURRENT | BUS_MFLAG_VOTERS);
     test_net_run(net, 20);
     assert_int_equal(test_net_alarms(net), alarms + 1);
     assert_true(cluster_current_epoch(test_net_node(net, PRIMARY)) < 1000);
@@ -674,8 +686,9 @@ int main(void)
         SITE(lone_arbiter_does_not_advise_accepting_a_loss),
         SITE(bad_requests_are_refused),
         SITE(set_that_tolerates_no_failure_is_reported),
-        SITE(older_member_prevents_the_set),
-        SITE(older_node_is_not_heard_afterwards),
+        SITE(redis_member_prevents_the_set),
+        SITE(redis_node_is_not_heard_afterwards),
+        SITE(release_0_5_0_is_never_heard),
         SITE(one_shard_fails_over),
         SITE(survivor_stops_until_the_loss_is_accepted),
         SITE(survivor_outranks_unheard_epochs),

@@ -2,6 +2,7 @@
  */
 #include <stdlib.h>
 #include <string.h>
+#include "bus_reserved.h"
 #include "cluster_core.h"
 #include "reserve.h"
 
@@ -57,7 +58,8 @@ static void header_fill(struct cluster *c, unsigned type, unsigned mflags, struc
     h->succeeds = true;
     if (type == BUS_MEET || type == BUS_PONG)
         peers_fill(c, h);
-    h->record_version = c->records.version < RECORD_VERSION_SPENT ? c->records.version : 0;
+    h->record_version =
+        c->records.version < RECORD_VERSION_SPENT ? c->records.version : BUS_RECORD_VERSION_NONE;
     h->records_digest = type == BUS_PING ? cluster_records_digest(c) : 0;
     h->state = c->ok ? 0 : 1;
     h->current_epoch = c->current_epoch;

@@ -1,7 +1,7 @@
 /* Decides when each node is due for its next PING (docs/internals/cluster-rules.md, 9). Pairs of
  * nodes with records follow cluster_watch.c.
  *
- * Redis, Valkey and older slotwire nodes learn news only from PINGs (ADR 24). While the cluster
+ * Redis and Valkey learn news only from PINGs (ADR 24). While the cluster
  * changes, or a node may have failed, they are probed at the short interval. A calm cluster probes
  * less often. So that this delays no failover, the timeout then counts from the moment at which the
  * short interval would have sent the PING.

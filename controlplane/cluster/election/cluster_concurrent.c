@@ -58,8 +58,7 @@ uint64_t election_epoch_choose(const struct cluster *c, uint64_t *margin)
 /* Valkey has had no pause between votes since version 8.1. */
 bool election_votes_again(const struct cluster_node *voter)
 {
-    return voter->election.concurrent ||
-           (voter->dialect == CLUSTER_DIALECT_VALKEY && !voter->handover.able);
+    return voter->election.concurrent || voter->dialect == CLUSTER_DIALECT_VALKEY;
 }
 
 void election_withdraw(struct cluster *c, uint64_t epoch)

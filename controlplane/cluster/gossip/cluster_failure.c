@@ -1,7 +1,7 @@
 /* A node that does not answer is PFAIL to this one, and FAIL while a quorum of the voters suspects
- * it. A voter's record lists its suspects until it withdraws them. Redis, Valkey and older slotwire
- * voters report theirs by gossip, which counts for two node timeouts, and their silence proves
- * nothing. Redis 7.0 also counts reports of primaries without slots, which this node does not. */
+ * it. A voter's record lists its suspects until it withdraws them. Redis and Valkey voters report
+ * theirs by gossip, which counts for two node timeouts, and their silence proves nothing.
+ * Redis 7.0 also counts reports of primaries without slots, which this node does not. */
 #include <stdlib.h>
 #include <string.h>
 #include "cluster_election.h"

@@ -25,8 +25,6 @@ static bool spreads_unsaved(const struct site_state *s)
     return s->ticket != 0 && (stays || next->role == SITE_FENCED);
 }
 
-/* Version 0.3 ignores the second record, and flags that it does not know. Versions up to 0.4
- * ignore the lost slots, which are the last word. */
 static void message_send(struct cluster *c, const struct cluster_node *to,
                          enum cluster_message type)
 {
@@ -246,8 +244,9 @@ static bool agrees(const struct cluster *c, const struct cluster_node *n, const 
     return n == c->self || (n->site.agrees && n->site.answered >= c->site.confirm_round);
 }
 
-/* Redis and earlier versions answer PING, but never SITE_ASK. No demotion can settle with them, and
- * they must not stop an active site. An lcore answers PING alone for half a node timeout. */
+/* Redis, Valkey and a node after CLUSTER RESET answer PING, but not SITE_ASK. No demotion can
+ * settle with them, and they must not stop an active site. An lcore answers PING alone for half a
+ * node timeout. */
 static bool agrees_or_cannot(const struct cluster *c, const struct cluster_node *n, const void *ctx)
 {
     uint64_t since_us = n->site.first_asked_us;

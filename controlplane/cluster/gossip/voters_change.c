@@ -1,7 +1,9 @@
 #include "voters_change.h"
 #include <stdlib.h>
+#include "bus_reserved.h"
 #include "cluster_election.h"
 #include "cluster_gossip.h"
+#include "release.h"
 #include "sync.h"
 
 #define COMMAND_US (9500 * MS) /* the reply is due within 10 s */
@@ -365,15 +367,18 @@ void voters_reset(struct cluster *c)
 
 /* ---- membership ---- */
 
-bool voters_exclude(struct cluster *c, const struct cluster_link *link, const struct bus_header *h)
+bool voters_exclude(struct cluster *c, const struct cluster_link *link, const struct bus_message *m)
 {
-    if (!cluster_voters_explicit(c) || h->mflags & BUS_MFLAG_VOTERS)
+    const char *cause;
+    if (bus_sender_is_too_old(m))
+        cause = "it " RELEASE_TOO_OLD;
+    else if (cluster_voters_explicit(c) && !(m->header.mflags & BUS_MFLAG_VOTERS))
+        cause = "this cluster has explicit voters, which Redis and Valkey do not support";
+    else
         return false;
     if (alarm_is_due(c))
-        cluster_alarm(c,
-                      "Rejecting node %.40s at %s: this cluster has explicit voters, which Redis, "
-                      "Valkey and older slotwire versions do not support",
-                      (const char *)h->sender, link->peer_ip);
+        cluster_alarm(c, "Rejecting node %.40s at %s: %s", (const char *)m->header.sender,
+                      link->peer_ip, cause);
     return true;
 }
 

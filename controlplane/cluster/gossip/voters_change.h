@@ -24,8 +24,9 @@ cluster_message_handler voters_message_take;
 /* Takes the header of a known node, and sends it the record on that link if it has an older one. */
 void voters_on_header(struct cluster *c, struct cluster_node *sender, cluster_link_id link,
                       const struct bus_header *h);
-/* Returns true, and raises an alarm, if the sender cannot be a member because it would count the
- * implicit set. */
-bool voters_exclude(struct cluster *c, const struct cluster_link *link, const struct bus_header *h);
+/* Returns true, and raises an alarm, if the sender cannot be a member because its release is too
+ * old, or because it would count the implicit set. The message must have a long header. */
+bool voters_exclude(struct cluster *c, const struct cluster_link *link,
+                    const struct bus_message *m);
 /* Returns true if the node must not be forgotten. */
 bool voters_need_node(const struct cluster *c, const struct cluster_node *n);

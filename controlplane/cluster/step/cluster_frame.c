@@ -236,7 +236,7 @@ void cluster_frame_take(struct cluster *c, const struct cluster_event_frame *eve
         c->counts.frames_refused++;
         return; /* our own words, an id that we made up, or not the node that we called */
     }
-    if (!m->light && voters_exclude(c, link, &m->header)) {
+    if (!m->light && voters_exclude(c, link, m)) {
         c->counts.frames_refused++;
         return;
     }

@@ -8,7 +8,7 @@
  * survivors one after the other without their knowledge, so the surviving record no longer proves
  * that its members have the same acknowledged writes.
  *
- * The query is a SPREAD with a reserved sequence number, which earlier versions acknowledge too. */
+ * The query is a SPREAD with a reserved sequence number. */
 #include "sync_private.h"
 
 /* Returns true if the voters are forced, and this node's shard has not resumed since. */

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include "bus_reserved.h"
 #include "check.h"
 #include "cluster.h"
 #include "cluster_quorum.h"
@@ -334,7 +335,7 @@ static void frame(struct world *w)
                                              BUS_MFLAG_CONCURRENT | BUS_MFLAG_VOTERS),
                            .voters_stamp = primary & 64 ? UINT64_MAX : 0,
                            .arbiter = (primary & 48) == 48,
-                           .record_version = primary & 8 ? bits : 0,
+                           .record_version = primary & 8 ? bits : BUS_RECORD_VERSION_NONE,
                            .records_digest = bits,
                            .current_epoch = take(&w->in),
                            .config_epoch = take(&w->in),

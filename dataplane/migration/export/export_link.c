@@ -113,7 +113,7 @@ static size_t line_take(struct export *x)
         event.text[i] = x->input[i] < ' ' ? '?' : (char)x->input[i];
     /* A target that has these types replies "+OK json-bloom" to ESTABLISH. */
     if (x->link == LINK_OPEN && strcmp(event.text, "+OK") == 0)
-        x->lacks_modules = x->job->extended || !x->worker->config->repl_assume_modules;
+        x->lacks_modules = !x->worker->config->repl_assume_modules;
     if (x->link == LINK_OPEN)
         export_event_post(x->job, &event);
     else if (event.text[0] == '+')

@@ -100,7 +100,7 @@ struct export
     struct worker *worker;
     struct export_job *job; /* NULL: not a migration */
     bool extended;          /* the receiver is slotwire, which holds every kind of value */
-    bool lacks_modules;     /* but an older one, or Valkey, may lack the types of module_keys.h */
+    bool lacks_modules;     /* Valkey may lack the types of module_keys.h */
     bool failed, ending;
 
     struct stream *stream; /* NULL: closed */

@@ -404,14 +404,6 @@ static void snapshot_start_after_plain_ok(void)
     export_order(f.job, EXPORT_SNAPSHOT);
 }
 
-static void test_an_older_target_lacks_a_type(void **state)
-{
-    test_node_config(f.node, "repl-assume-modules", "yes");
-    call("BF.ADD {a} x");
-    snapshot_start_after_plain_ok();
-    expect_failure("The key '{a}' is a Bloom filter. The target runs a version of slotwire");
-}
-
 static void test_valkey_lacks_a_module(void **state)
 {
     f.job->extended = false;
@@ -805,7 +797,6 @@ int main(void)
         TEST(test_last_id_lowered_after_the_snapshot),
         TEST(test_idempotent_producer),
         TEST(test_valkey_lacks_a_stream_feature),
-        TEST(test_an_older_target_lacks_a_type),
         TEST(test_valkey_lacks_a_module),
         TEST(test_valkey_lacks_a_command),
         TEST(test_valkey_gets_no_words_of_redis_8),

@@ -29,10 +29,11 @@ bool export_refuses_type(struct export *x, enum obj_type type, struct slice name
 {
     if (!x->lacks_modules || !type_needs_module(type))
         return false;
-    export_fail(x, "The key '%.100s' is a %s. %s", log_user_data(LOG_BYTES(name)),
-                type == OBJ_JSON ? "JSON document" : "Bloom filter",
-                x->extended ? "The target runs a version of slotwire without that type"
-                            : "If the target has a module for it, set repl-assume-modules yes");
+    export_fail(x,
+                "The key '%.100s' is a %s. If the target has a module for it, set "
+                "repl-assume-modules yes",
+                log_user_data(LOG_BYTES(name)),
+                type == OBJ_JSON ? "JSON document" : "Bloom filter");
     return true;
 }
 
