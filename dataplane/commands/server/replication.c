@@ -10,6 +10,7 @@
 #include "metrics.h"
 #include "module_keys.h"
 #include "numbers.h"
+#include "release.h"
 #include "repl_log.h"
 #include "replica_link.h"
 #include "scrub.h"
@@ -236,6 +237,21 @@ static void json_capa_reply(struct call *c)
     reply_status(c->reply, relays && rules == JSON_RULES_VALKEY ? JSON_CAPA_REPLY_VALKEY : text);
 }
 
+static bool announces(const struct call *c, const char *capability)
+{
+    for (uint32_t i = 1; i + 1 < c->argc; i += 2)
+        if (slice_equal_word(c->argv[i], "capa") && slice_equal_word(c->argv[i + 1], capability))
+            return true;
+    return false;
+}
+
+/* Only a slotwire replica announces both psync2 and field-ttl. One without json-bloom is 0.3.0
+ * or earlier. The handshake of later releases does not tell them from 0.6.0. */
+static bool replica_is_too_old(const struct call *c)
+{
+    return announces(c, "psync2") && announces(c, "field-ttl") && !announces(c, "json-bloom");
+}
+
 void cmd_replconf(struct call *c)
 {
     if (c->argc % 2 == 0) {
@@ -248,6 +264,11 @@ void cmd_replconf(struct call *c)
     }
     if (c->argc == 3 && slice_equal_word(c->argv[1], "position")) {
         conf_position(c);
+        return;
+    }
+    if (replica_is_too_old(c)) {
+        reply_error(c->reply, "ERR The replica " RELEASE_TOO_OLD);
+        session_close(c->session, true); /* a replica ignores an error to capa */
         return;
     }
     struct replica_link *link = link_of(c);

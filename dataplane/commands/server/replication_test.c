@@ -67,7 +67,7 @@ static void test_fields_that_expire_need_a_replica_that_knows_them(void **state)
     assert_int_equal(asked, 1);
     assert_true(test_is_closed(ignorant));
     replica = test_connect(node, 0);
-    ask("REPLCONF capa eof capa psync2 capa field-ttl\r\nPSYNC " REPLID " 1\r\n");
+    ask("REPLCONF capa psync2 capa json-bloom capa field-ttl\r\nPSYNC " REPLID " 1\r\n");
     assert_int_equal(asked, 2);
     answer(REPLICA_CONTINUE, repl_log_end(log_of()));
     test_replies(replica, NULL);
@@ -185,6 +185,16 @@ static void test_replicas_that_support_module_types(void **state)
     assert_true(is_admitted("capa rdb-channel-repl"));
 }
 
+static void test_a_replica_of_0_2_0_is_refused(void **state)
+{
+    test_node_config(node, "repl-assume-modules", "yes");
+    TEST_SAYS(replica, "REPLCONF capa eof capa psync2 capa field-ttl\r\nPSYNC ? -1\r\n",
+              "-ERR The replica runs a slotwire older than 0.6.0. Upgrade it to 0.6.0 first\r\n");
+    run();
+    assert_int_equal(asked, 0);
+    assert_true(test_is_closed(replica));
+}
+
 static void test_replicas_return_when_module_keys_are_gone(void **state)
 {
     static const char *const removals[] = {"DEL f\r\n", "SET f v\r\nDEL f\r\n", "FLUSHDB\r\n",
@@ -294,6 +304,7 @@ int main(void)
         TEST(test_the_log_remembers_fields_that_expired),
         TEST(test_capa_reply_names_the_json_rules),
         TEST(test_replicas_that_support_module_types),
+        TEST(test_a_replica_of_0_2_0_is_refused),
         TEST(test_replicas_return_when_module_keys_are_gone),
         TEST(test_the_log_remembers_module_keys),
         TEST(test_no_replies),

@@ -178,8 +178,7 @@ static bool cut_without_modules(struct replica_link *link)
     if (keys.slots == 0 && keys.arrivals == link->module_arrivals)
         return false;
     link_cut(link, "the dataset has JSON documents or Bloom filters. If the replica has the "
-                   "modules for them, set repl-assume-modules yes. If it runs a slotwire older "
-                   "than 0.6.0, upgrade it to 0.6.0 first");
+                   "modules for them, set repl-assume-modules yes");
     return true;
 }
 
