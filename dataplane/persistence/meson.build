@@ -33,7 +33,7 @@ if cmocka.found()
       dependencies: [persistence_dep, test_program]),
     args: rdb_files, suite: 'unit')
 endif
-foreach name : ['aof', 'load_threads', 'save', 'snapshot_race']
+foreach name : ['aof', 'aof_start', 'load_threads', 'save', 'snapshot_race']
   node_race_tests += {'persistence/' + name: files(name + '_test.c')}
 endforeach
 foreach name : ['load', 'snapshot_memory']

@@ -1,183 +1,6 @@
 /* An export from a node with two lcores, in the shortest time slices. The bytes that the target
  * would receive are executed on a second node, which must then have the same data. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-#include <cmocka.h>
-#include "cluster_view.h"
-#include "export.h"
-#include "test_node.h"
-
-#define LCORES 2
-#define STEPS_MAX 2000000
-#define LIMIT_BYTES (1u << 20)
-
-/* The slots of {a} and {b} move, and that of {o} stays. */
-static const char *const tags[] = {"{a}", "{b}", "{o}"};
-
-static struct fixture {
-    struct test_node *node;
-    struct test_client *client, *writers[LCORES];
-    struct test_stream *link;
-    struct mailbox control;
-    struct export_job *job;
-    unsigned events[EXPORT_RELEASED + 1];
-    char texts[EXPORT_RELEASED + 1][EXPORT_TEXT_SIZE];
-    struct outbuf wire;
-    size_t link_bytes; /* that the target reads in each step */
-    uint64_t most_buffered;
-    struct rng rng;
-} f;
-
-/* ---- the control thread and the target ---- */
-
-static void on_event(struct export_job *job, const struct export_event *event, void *control)
-{
-    f.events[event->kind]++;
-    memcpy(f.texts[event->kind], event->text, sizeof(event->text));
-}
-
-static struct stream *link_connect(struct worker *w, const uint8_t address[16], uint16_t port,
-                                   const struct stream_user_ops *user_ops, void *user)
-{
-    f.link->stream.user_ops = user_ops;
-    f.link->stream.user = user;
-    return &f.link->stream;
-}
-
-static void step(void)
-{
-    static uint8_t bytes[65536];
-    for (unsigned i = 0; i < LCORES; i++)
-        test_lcore_run(f.node, i);
-    exports_run(test_worker(f.node, 0), 0);
-    mailbox_run(&f.control, NULL, 64);
-    outbuf_append(&f.wire, bytes, outbuf_take(&f.link->stream.out, bytes, f.link_bytes));
-    uint64_t buffered = atomic_load(&f.job->buffer_bytes);
-    f.most_buffered = buffered > f.most_buffered ? buffered : f.most_buffered;
-}
-
-static void steps(unsigned count)
-{
-    while (count-- > 0)
-        step();
-}
-
-/* Runs until the event has come, and calls each(), which may be NULL, before every step. */
-static void await(enum export_event_kind kind, void (*each)(void))
-{
-    for (unsigned i = 0; !f.events[kind]; i++) {
-        assert_string_equal(f.texts[EXPORT_FAILED], "");
-        assert_true(i < STEPS_MAX);
-        if (each)
-            each();
-        step();
-    }
-}
-
-static void push(struct test_client *c, const char *format, ...)
-    __attribute__((format(printf, 2, 3)));
-static void push(struct test_client *c, const char *format, ...)
-{
-    char *text;
-    va_list args;
-    va_start(args, format);
-    int len = vasprintf(&text, format, args);
-    va_end(args);
-    assert_true(len > 0);
-    test_stream_push(c->stream, text, (size_t)len);
-    test_stream_push(c->stream, "\r\n", 2);
-    free(text);
-}
-
-/* For a command that the export does not hold up. */
-static const char *call(const char *command)
-{
-    push(f.client, "%s", command);
-    test_node_run(f.node);
-    return test_replies(f.client, NULL);
-}
-
-static void node_open(void)
-{
-    f.node = test_node_new(LCORES);
-    test_node_config(f.node, "slot-migration-buffer-limit", "1mb");
-    test_node_config(f.node, "enable-debug-command", "yes");
-    f.client = test_connect(f.node, 0);
-}
-
-static int setup(void **state)
-{
-    f = (struct fixture){.link_bytes = 4096, .link = test_stream_new("10.0.0.2:6379")};
-    node_open();
-    assert_true(mailbox_init(&f.control));
-    for (unsigned i = 0; i < LCORES; i++)
-        f.writers[i] = test_connect(f.node, i);
-    test_worker(f.node, 0)->connect_replication = link_connect;
-    f.job = export_job_new();
-    f.job->control = &f.control;
-    f.job->control_run = on_event;
-    f.job->extended = true;
-    for (unsigned i = 0; i < 2; i++) {
-        unsigned slot = key_slot(slice_str(tags[i]));
-        f.job->slots[slot / 64] |= UINT64_C(1) << (slot % 64);
-    }
-    return 0;
-}
-
-static void link_open(void)
-{
-    export_start(test_worker(f.node, 0), f.job);
-    step();
-    f.link->stream.user_ops->connected(&f.link->stream);
-}
-
-static void snapshot_start(void)
-{
-    link_open();
-    await(EXPORT_CONNECTED, NULL);
-    export_order(f.job, EXPORT_SNAPSHOT);
-}
-
-static void pause_await(void (*each)(void))
-{
-    await(EXPORT_SNAPSHOT_SENT, each);
-    export_order(f.job, EXPORT_PAUSE);
-    await(EXPORT_PAUSED, each);
-    while (f.link->stream.out.len > 0)
-        step();
-}
-
-static void job_end(void)
-{
-    if (f.events[EXPORT_RELEASED])
-        return;
-    export_order(f.job, EXPORT_END);
-    for (unsigned i = 0; !f.events[EXPORT_RELEASED]; i++) {
-        assert_true(i < STEPS_MAX);
-        step();
-    }
-    test_node_run(f.node);
-    assert_true(f.link->aborted);
-    assert_int_equal(test_node_shared(f.node)->exports, 0);
-    for (unsigned i = 0; i < LCORES; i++)
-        assert_int_equal(test_worker(f.node, i)->write_limits, 0);
-}
-
-static int teardown(void **state)
-{
-    job_end();
-    test_node_free(f.node);
-    export_job_free(f.job);
-    test_stream_free(f.link);
-    outbuf_clear(&f.wire);
-    mailbox_fini(&f.control);
-    return 0;
-}
+#include "testing/export_node.h"
 
 /* Replaces the source with a node that has executed what the source has sent. */
 static void become_target(void)
@@ -378,13 +201,6 @@ static void test_idempotent_producer(void **state)
     become_target();
     assert_string_equal(call("XADD {a} IDMP p i * f v"), id);
     free(id);
-}
-
-static void expect_failure(const char *part)
-{
-    await(EXPORT_FAILED, NULL);
-    assert_non_null(strstr(f.texts[EXPORT_FAILED], part));
-    assert_true(f.link->aborted);
 }
 
 static void test_valkey_lacks_a_stream_feature(void **state)
@@ -734,58 +550,6 @@ static void test_end_at_any_step(void **state)
     }
 }
 
-/* ---- the connection ---- */
-
-static void target_sends(const char *text)
-{
-    for (; *text; text++)
-        test_stream_push(f.link, text, 1);
-    step();
-}
-
-static void test_messages(void **state)
-{
-    test_node_config(f.node, "masteruser", "mover");
-    test_node_config(f.node, "masterauth", "secret");
-    link_open();
-    assert_memory_equal(outbuf_whole(&f.link->stream.out),
-                        "*3\r\n$4\r\nAUTH\r\n$5\r\nmover\r\n$6\r\nsecret\r\n", 37);
-    step();
-    assert_int_equal(f.events[EXPORT_CONNECTED], 0);
-    target_sends("+OK\r\n-ERR no\r\n*2\r\n$1\r\nA\r\n$2\r\nBC\r\n");
-    assert_int_equal(f.events[EXPORT_CONNECTED], 1);
-    assert_string_equal(f.texts[EXPORT_REPLY], "-ERR no");
-    assert_string_equal(f.texts[EXPORT_MESSAGE], "ABC");
-    target_sends("*1\r\n$99999\r\n");
-    expect_failure("invalid message");
-}
-
-static void test_wrong_password(void **state)
-{
-    test_node_config(f.node, "masterauth", "secret");
-    link_open();
-    target_sends("-WRONGPASS invalid\r\n");
-    expect_failure("masterauth: WRONGPASS invalid");
-}
-
-static void test_missing_auth_command(void **state)
-{
-    test_node_config(f.node, "masterauth", "secret");
-    link_open();
-    target_sends("-ERR unknown command 'AUTH', with args beginning with: 'secret'\r\n");
-    expect_failure("it has no AUTH command");
-}
-
-static void test_endless_line(void **state)
-{
-    link_open();
-    for (unsigned i = 0; i < 200; i++)
-        target_sends("+++++++");
-    expect_failure("more than 1024 bytes");
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -813,10 +577,6 @@ int main(void)
         TEST(test_queue_without_memory),
         TEST(test_pause_stops_a_blocked_claim),
         cmocka_unit_test(test_end_at_any_step),
-        TEST(test_messages),
-        TEST(test_wrong_password),
-        TEST(test_missing_auth_command),
-        TEST(test_endless_line),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -10,7 +10,8 @@ export_dep = declare_dependency(
   link_with: export_lib,
   dependencies: exec_dep)
 
-node_tests += {'migration/export': files('export_test.c'), 'migration/export_resync': files('export_resync_test.c')}
+node_tests += {'migration/export': files('export_test.c'), 'migration/export_link': files('export_link_test.c'),
+  'migration/export_resync': files('export_resync_test.c')}
 
 export_seeds = 'testing/export_link_fuzz_seeds'
 test('export/link_seeds',
