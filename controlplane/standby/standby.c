@@ -61,7 +61,8 @@ static struct standby_progress progress_measure(const struct standby *s)
 {
     struct standby_progress p = {0};
     uint64_t awaited = s->record.generation + (s->record.role != SITE_PROMOTING);
-    /* A fence by version 0.3 leaves the time of the site's own promotion in the record. */
+    /* A fence by version 0.3 leaves the time of the site's own promotion in the record. A start
+     * cannot convert that, because the other nodes would spread the unconverted record again. */
     if (s->record.role == SITE_FENCED && s->record.data_ms > s->record.forced_ms)
         p.data_ms = s->record.data_ms;
     if (site_role_writes(s->record.role) || s->record.role == SITE_DEMOTED ||

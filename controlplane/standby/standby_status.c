@@ -61,7 +61,8 @@ static void halt_print(const struct standby *s, struct text *out)
     struct text ranges = {0};
     unsigned lost = lost_slots_get(s, &ranges);
     bool halted = s->record.role == SITE_HALTED;
-    /* Version 0.4 halts only for lost data, and records no set of slots, not even an empty one. */
+    /* Version 0.4 halts only for lost data, and records no set of slots, not even an empty one.
+     * No set can stand for that, so the record is not converted. */
     bool unsaved = lost == 0 && s->site->loss.epoch == s->record.epoch;
     const char *reason = unsaved ? "unsaved-copy" : "lost-data";
     if (s->record.role != SITE_ACTIVE) {

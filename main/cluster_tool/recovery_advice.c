@@ -247,8 +247,6 @@ void recovery_advise(const struct survey *s, const struct domain_map *map,
             "Free disk space there, or move its diverged-*.rdb files away, and then run:");
         const struct tool_client source = member_announced(s, heir_choose(s));
         follows_print(found, 0, source.name);
-        tool_print("  Note:  if it had already halted under version 0.4, this site has lost data "
-                   "instead. Back up the standby first, and restore the slots that its log names.");
     } else if (found->expected) {
         tool_print("The standby may have a better copy. Before a step that loses data, run "
                    "'slotwire cluster backup %s BACKUP'.",
