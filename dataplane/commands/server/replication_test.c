@@ -201,12 +201,12 @@ static void test_replicas_return_when_module_keys_are_gone(void **state)
                                            "RENAME f g\r\nDEL g\r\n", "FLUSHALL\r\n"};
     for (size_t i = 0; i < count_of(removals); i++) {
         TEST_SAYS(client, "BF.ADD f a\r\nEXPIRE f 100\r\n", ":1\r\n:1\r\n");
-        assert_false(is_admitted("capa field-ttl"));
+        assert_false(is_admitted("capa rdb-channel-repl"));
         test_send(client, removals[i], strlen(removals[i]));
         test_replies(client, NULL);
         for (unsigned loops = 0; loops < 1000; loops++) /* FLUSHALL visits the slots afterwards */
             test_lcore_run(node, client->lcore);
-        assert_true(is_admitted("capa field-ttl"));
+        assert_true(is_admitted("capa rdb-channel-repl"));
     }
 }
 
