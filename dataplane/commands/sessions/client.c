@@ -169,7 +169,8 @@ void cmd_client_pause(struct call *c)
         reply_error(c->reply, busy);
         return;
     }
-    if (call_is_long(c, UINT64_MAX)) /* it may wait for long writes */
+    /* It waits for long writes before it has any effect, so that BUSY can still refuse it. */
+    if (call_needs_whole(c))
         return;
     if (ckd_mul(&duration_us, (uint64_t)timeout_ms, 1000))
         duration_us = UINT64_MAX;

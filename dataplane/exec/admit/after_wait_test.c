@@ -545,20 +545,150 @@ static void unpause_cancels_a_pause_that_waits(void **state)
     node_stop();
 }
 
-static void a_postponed_pop_takes_nothing_for_a_client_that_has_left(void **state)
+/* ---- busy scripts ---- */
+
+#define LOOP "EVAL \"while ARGV[1] do end\" 1 {a}runaway"
+
+constexpr unsigned BUSY_REPLY_THRESHOLD_MS = 5000; /* the default */
+
+/* After one complete run, the script claims only its key. */
+static void runaway_start(void)
+{
+    request(helper, LOOP "\r\n");
+    test_node_job_budget(node, 0);
+    request(helper, LOOP " forever\r\n");
+}
+
+static void expect_busy_then_kill(struct test_client *waiting)
+{
+    assert_true(test_is_waiting(waiting));
+    test_node_advance(node, BUSY_REPLY_THRESHOLD_MS);
+    run_loops();
+    assert_non_null(strstr(test_replies(waiting, nullptr), "-BUSY"));
+    request(waiting, "SCRIPT KILL\r\n");
+    assert_string_equal(test_replies(waiting, nullptr), OK);
+    assert_false(test_is_waiting(helper));
+}
+
+static void a_pause_behind_a_busy_script_is_refused(void **state)
 {
     node_start(false);
-    TEST_SAYS(admin, "RPUSH {a}k element\r\n", ":1\r\n");
+    runaway_start();
+    request(admin, "CLIENT PAUSE 60000 ALL\r\n");
+    expect_busy_then_kill(admin);
+    SAYS("SET k 1", OK);
+    node_stop();
+}
+
+static void a_restart_behind_a_busy_script_is_refused(void **state)
+{
+    node_start(false);
+    request(helper, SCRIPT "{a}x {a}x\r\n"); /* so that it starts under a claim on its key */
+    runaway_start();
     key_take();
-    request(client, "BLPOP {a}k 0\r\n");
+    request(client, SCRIPT "{a}k {a}runaway\r\n");
+    key_give();
+    run_loops();
+    expect_busy_then_kill(client);
+    assert_false(exists("{a}k"));
+    node_stop();
+}
+
+/* ---- clients that leave or are evicted ---- */
+
+static void request_postponed(const char *text)
+{
+    key_take();
+    request(client, text);
     claim_then_pause();
     run_loops();
-    test_stream_eof(client->stream);
+}
+
+/* As in a real transport, the end of the connection follows all of its input. */
+static void pop_takes_nothing(const char *trailing_input)
+{
+    struct stream *stream = &client->stream->stream;
+    TEST_SAYS(admin, "RPUSH {a}k element\r\n", ":1\r\n");
+    request_postponed("BLPOP {a}k 0\r\n");
+    if (trailing_input)
+        request(client, trailing_input);
+    if (stream->ops->peek(stream).len == 0)
+        test_stream_eof(client->stream);
     pause_give();
     run_loops();
     TEST_SAYS(admin, "LLEN {a}k\r\n", ":1\r\n");
+    assert_true(test_is_closed(client));
+}
+
+static void a_postponed_pop_takes_nothing_for_a_client_that_has_left(void **state)
+{
+    static const char *const trailing_inputs[] = {nullptr, "PING\r\n"};
+    for (size_t i = 0; i < count_of(trailing_inputs); i++) {
+        node_start(false);
+        pop_takes_nothing(trailing_inputs[i]);
+        node_stop();
+    }
+}
+
+static void a_postponed_pop_precedes_the_input_that_was_read_ahead(void **state)
+{
+    node_start(false);
+    TEST_SAYS(admin, "RPUSH {a}k e\r\n", ":1\r\n");
+    request_postponed("BLPOP {a}k 0\r\n");
+    request(client, "LLEN {a}k\r\n");
+    pause_give();
+    run_loops();
+    assert_string_equal(test_replies(client, nullptr), "*2\r\n$4\r\n{a}k\r\n" ONE("e") ":0\r\n");
     node_stop();
 }
+
+static void a_postponed_read_is_answered_after_a_half_close(void **state)
+{
+    node_start(false);
+    TEST_SEND(admin, "XADD {a}k 1-1 f v\r\n");
+    key_take();
+    request(client, "XREAD STREAMS {a}k 0\r\n");
+    test_stream_eof(client->stream);
+    paused(true);
+    atomic_store(&worker->node->pause_all, true);
+    key_give();
+    run_loops();
+    paused(false);
+    run_loops();
+    assert_non_null(strstr(test_replies(client, nullptr), "1-1"));
+    node_stop();
+}
+
+static void the_arguments_of_a_waiting_command_count_for_its_client(void **state)
+{
+    constexpr int ELEMENTS = 400;
+    constexpr int ELEMENT_BYTES = 10'000;
+    static char text[ELEMENTS * (ELEMENT_BYTES + 16)];
+    char *end = text + sprintf(text, "*%d\r\n$5\r\nRPUSH\r\n$4\r\n{a}k\r\n", 2 + ELEMENTS);
+    for (int i = 0; i < ELEMENTS; i++)
+        end += sprintf(end, "$%d\r\n%*s\r\n", ELEMENT_BYTES, ELEMENT_BYTES, "");
+    for (unsigned is_postponed = 0; is_postponed < 2; is_postponed++) {
+        node_start(false);
+        if (is_postponed) {
+            request_postponed(text);
+        } else { /* in the growth queue */
+            test_node_config(node, "maxmemory", "1gb");
+            runaway_start();
+            request(client, text);
+        }
+        assert_true(test_is_waiting(client));
+        test_node_config(node, "maxmemory-clients", "2mb");
+        test_node_advance(node, 1000);
+        run_loops();
+        assert_true(test_is_closed(client));
+        pause_give();
+        request(admin, "SCRIPT KILL\r\n");
+        assert_false(exists("{a}k"));
+        node_stop();
+    }
+}
+
+/* ---- blocked clients ---- */
 
 static void a_blocked_client_claims_nothing_during_a_pause(void **state)
 {
@@ -586,7 +716,12 @@ int main(void)
         cmocka_unit_test(the_reply_to_a_pause_follows_earlier_writes),
         cmocka_unit_test(a_transaction_can_end_its_own_pause),
         cmocka_unit_test(unpause_cancels_a_pause_that_waits),
+        cmocka_unit_test(a_pause_behind_a_busy_script_is_refused),
+        cmocka_unit_test(a_restart_behind_a_busy_script_is_refused),
         cmocka_unit_test(a_postponed_pop_takes_nothing_for_a_client_that_has_left),
+        cmocka_unit_test(a_postponed_pop_precedes_the_input_that_was_read_ahead),
+        cmocka_unit_test(a_postponed_read_is_answered_after_a_half_close),
+        cmocka_unit_test(the_arguments_of_a_waiting_command_count_for_its_client),
         cmocka_unit_test(a_blocked_client_claims_nothing_during_a_pause),
     };
     return cmocka_run_group_tests(tests, nullptr, nullptr);

@@ -289,7 +289,7 @@ bool work_step(struct job *j)
 {
     struct work *w = container_from(j, struct work, job);
     struct worker *worker = w->call.worker;
-    if (likely_false(w->stage == WORK_QUEUED)) { /* only runs in this stage during shutdown */
+    if (likely_false(w->stage == WORK_QUEUED) && jobs_ending(worker)) {
         w->call.reply = j->reply;
         work_refuse(&w->call, REPLY_SHUTTING_DOWN);
         return true;

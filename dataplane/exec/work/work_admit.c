@@ -6,7 +6,9 @@
  * members hold their claims, so the first never waits for a later one. */
 #include "admit.h"
 #include "claim.h"
+#include "client_memory.h"
 #include "exec_worker.h"
+#include "park.h"
 #include "work.h"
 #include "work_private.h"
 
@@ -52,23 +54,77 @@ void work_growth_leave(struct work *w)
         TAILQ_FIRST(queue)->job.due_us = 0;
 }
 
+/* ---- the client of a command that has not begun ---- */
+
+static size_t waiting_mem_bytes(const struct session *s)
+{
+    const struct work *w = container_from(s->parked, struct work, job);
+    return w->fiber ? 0 : w->args.size;
+}
+
+/* The job is freed at its next turn. It has no claim. */
+static void pop_abandon(struct session *s)
+{
+    struct job *j = s->parked;
+    j->session = nullptr;
+    j->due_us = 0;
+}
+
+/* As in Redis, CLIENT UNBLOCK does not end a pause. */
+static bool pop_unblock(struct session *s, const char *error)
+{
+    return false;
+}
+
+static const struct park_reason for_start = {.keeps_session = true, .mem_bytes = waiting_mem_bytes};
+/* A blocking command must not take an element for a client that has left. The session of a blocked
+ * client reads ahead to notice that (park.h). */
+static const struct park_reason for_pop = {
+    .cancel = pop_abandon, .unblock = pop_unblock, .mem_bytes = waiting_mem_bytes};
+
+/* Call it whenever the command waits, or stops being postponed. It may evict the client. */
+static void client_repark(struct work *w)
+{
+    constexpr uint32_t POPS = CMD_BLOCKING | CMD_WRITE;
+    struct session *s = w->call.session;
+    bool pops = (w->call.command->flags & POPS) == POPS;
+    const struct park_reason *reason = pops && w->stage == WORK_POSTPONED ? &for_pop : &for_start;
+    /* The client of a fresh command is not parked yet. */
+    if (w->is_fresh || s->park_reason == reason)
+        return;
+    session_repark(s, reason, &w->job);
+    client_memory_update(s);
+}
+
 /* ---- waiting ---- */
+
+/* Returns the error if the command must not wait, because a script is busy. */
+static const char *busy_refusal(const struct call *c)
+{
+    return c->command->flags & CMD_ALLOW_BUSY ? nullptr : work_busy(c->worker->node);
+}
+
+static enum work_admission sleep_for(struct work *w, uint64_t delay_us)
+{
+    w->job.due_us = delay_us > 0 ? w->call.worker->now_us + delay_us : 0;
+    client_repark(w);
+    return WORK_WAITS;
+}
 
 /* Returns WORK_WAITS, unless the command would wait in vain. Then it writes the error. */
 static enum work_admission wait_for(struct work *w, uint64_t delay_us)
 {
     struct call *c = &w->call;
-    const char *busy = work_busy(c->worker->node);
+    const char *busy = busy_refusal(c);
     if (jobs_ending(c->worker) || c->session->flags & SESSION_CLOSING) {
         work_refuse(c, REPLY_SHUTTING_DOWN);
         return WORK_REJECTED;
     }
-    if (busy && !(c->command->flags & CMD_ALLOW_BUSY)) {
+    if (busy) {
         work_refuse_busy(c, busy);
         return WORK_REJECTED;
     }
-    w->job.due_us = delay_us > 0 ? c->worker->now_us + delay_us : 0;
-    return WORK_WAITS;
+    return sleep_for(w, delay_us);
 }
 
 /* The command's own claim, if it is granted, must not keep eviction from the keys that it covers,
@@ -94,9 +150,6 @@ static enum work_admission postpone(struct work *w, enum admit_decision decision
 static enum work_admission resume(struct work *w)
 {
     struct session *s = w->call.session;
-    /* A blocking command must not take an element for a client that has left. */
-    if (w->call.command->flags & CMD_BLOCKING && s->flags & SESSION_EOF)
-        session_close(s, true);
     if (s->flags & SESSION_CLOSING)
         return WORK_REJECTED;
     enum admit_decision decision = decide(w, nullptr);
@@ -106,11 +159,26 @@ static enum work_admission resume(struct work *w)
         return WORK_REJECTED;
     w->job.due_us = 0;
     work_claim_follow_swaps(w);
-    return work_claim_request(w) ? WORK_ADMITTED : WORK_WAITS;
+    bool granted = work_claim_request(w);
+    client_repark(w);
+    return granted ? WORK_ADMITTED : WORK_WAITS;
+}
+
+/* For a command whose claim is queued. A replication stream must be applied, so it always waits. */
+static enum work_admission await_grant(struct work *w)
+{
+    struct call *c = &w->call;
+    uint32_t flags = c->session->flags;
+    bool gives_up = !(flags & SESSION_PRIMARY) && (flags & SESSION_CLOSING || busy_refusal(c));
+    if (gives_up && ks_claim_cancel(c->ks, w->claim))
+        return postpone(w, ADMIT_HOLD);
+    return sleep_for(w, ADMIT_POLL_US);
 }
 
 enum work_admission work_await_start(struct work *w)
 {
+    if (w->stage == WORK_QUEUED)
+        return await_grant(w);
     if (w->stage == WORK_POSTPONED) {
         enum work_admission resumed = resume(w);
         if (resumed != WORK_ADMITTED)

@@ -19,7 +19,10 @@ struct pause_wait {
 void call_pause_clients(struct call *c, uint64_t duration_us, bool all)
 {
     struct work_pause *p = &c->work->pause;
-    p->unpauses = atomic_load(&c->worker->node->exec->unpauses);
+    uint64_t unpauses = atomic_load(&c->worker->node->exec->unpauses);
+    if (!c->nested && unpauses != p->unpauses)
+        return; /* an UNPAUSE has overtaken the command, which waited for its claim */
+    p->unpauses = unpauses;
     pause_extend(c->worker, duration_us, all);
     p->duration_us = duration_us > p->duration_us ? duration_us : p->duration_us;
     p->all |= all;

@@ -21,7 +21,7 @@ enum work_stage : uint8_t {
 /* What the command, or its transaction, has requested with CLIENT PAUSE. */
 struct work_pause {
     uint64_t duration_us; /* 0: nothing */
-    uint64_t unpauses;    /* of the node, when the pause began */
+    uint64_t unpauses;    /* of the node, when the pause was requested */
     bool all;
 };
 
@@ -113,5 +113,6 @@ void work_claim_end(struct call *c);
 /* The callback of its claim. Runs on any lcore. */
 void work_granted(void *arg);
 /* Requests the claim of a command that is in the job list. Returns true if it is granted, or if the
- * command will fail for lack of memory. Otherwise the job sleeps until the grant. */
+ * command will fail for lack of memory. Otherwise the job waits for the grant, and polls for a
+ * busy script. */
 bool work_claim_request(struct work *w);

@@ -1,6 +1,7 @@
 /* Creates a time-sliced command, and queues it until its claim is granted. */
 #include <stdlib.h>
 #include "admin_mail.h"
+#include "admit.h"
 #include "apply_readers.h"
 #include "blocking.h"
 #include "check.h"
@@ -102,7 +103,7 @@ bool work_claim_request(struct work *w)
     bool granted = !w->claim || ks_claim(w->call.ks, w->claim, work_granted, w);
     w->stage = granted ? WORK_GRANTED : WORK_QUEUED;
     if (!granted)
-        w->job.due_us = UINT64_MAX;
+        w->job.due_us = w->call.worker->now_us + ADMIT_POLL_US;
     return granted;
 }
 
@@ -150,6 +151,7 @@ static void work_init(struct work *w, const struct call *c)
     w->reply.out = &w->out;
     w->reply.failed = false;
     w->published = lookups_published_swap(NULL);
+    w->pause.unpauses = atomic_load(&c->worker->node->exec->unpauses);
     w->mail.run = mail_run;
     w->job = (struct job){
         .step = work_step,
