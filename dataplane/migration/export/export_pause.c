@@ -2,6 +2,7 @@
  * barrier waits for those that were admitted and for the blocked clients that they serve. The slots
  * are sealed inside that barrier (slot_pause.h). */
 #include <stdlib.h>
+#include <string.h>
 #include "barrier.h"
 #include "export_private.h"
 #include "persistence_worker.h"
@@ -41,6 +42,38 @@ static struct site_position position_for_target(struct site_position at)
     return at;
 }
 
+static void record_send(struct export *x, const struct site_position *at,
+                        const struct hash_slot_set *slots)
+{
+    struct text record = {};
+    site_record_print(&record, at, slots->words);
+    EXPORT_COMMAND(x, slice_str("PING"), slice_from(record.data, record.len));
+    free(record.data);
+}
+
+/* Without these marks, the target would tolerate a lost tail that holds a slot's arrival. */
+static void reconciled_marks_send(struct export *x, struct site_slots *table)
+{
+    struct site_position at = {.state = SITE_SLOT_FOLLOWS, .epoch = SITE_EPOCH_MOVE};
+    struct hash_slot_set slots = {};
+    bool has_slots = false;
+    for (unsigned slot = 0; slot < SLOTS && !x->failed; slot++) {
+        struct site_offset mark;
+        if (!(x->job->slots[slot / 64] >> slot % 64 & 1) ||
+            !site_slot_reconciled_get(table, slot, &mark))
+            continue;
+        if (has_slots && (mark.offset != at.source.offset || strcmp(mark.id, at.source.id) != 0)) {
+            record_send(x, &at, &slots);
+            slots = (struct hash_slot_set){};
+        }
+        at.source = mark;
+        hash_slot_set_add(&slots, slot, slot);
+        has_slots = true;
+    }
+    if (has_slots)
+        record_send(x, &at, &slots);
+}
+
 /* A standby passes the slots' positions on (site_slots.h). The target keeps those of the job's
  * slots, and earlier versions ignore them. */
 static void positions_send(struct export *x)
@@ -48,10 +81,10 @@ static void positions_send(struct export *x)
     struct site_slots *table = &x->worker->node->persistence->site;
     if (atomic_load_explicit(&table->epoch, memory_order_relaxed) == 0)
         return;
+    reconciled_marks_send(x, table);
     for (unsigned first = 0, last; first < SLOTS && !x->failed; first = last + 1) {
         struct site_position at;
         struct hash_slot_set range = {0};
-        struct text record = {0};
         uint64_t any = 0;
         last = site_slots_get(table, first, &at);
         hash_slot_set_add(&range, first, last);
@@ -60,9 +93,7 @@ static void positions_send(struct export *x)
         if (any == 0)
             continue;
         at = position_for_target(at);
-        site_record_print(&record, &at, range.words);
-        EXPORT_COMMAND(x, slice_str("PING"), slice_from(record.data, record.len));
-        free(record.data);
+        record_send(x, &at, &range);
     }
 }
 

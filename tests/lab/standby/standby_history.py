@@ -325,9 +325,11 @@ def failover_after_migration():
 
 def migration_in_lost_tail():
     """The target returns to files from just before an import. A tail of that length is tolerated, but the slot's keys are
-    much older. With its nodes.conf, the shard also forgets the import, and only a failover claims the slot again."""
-    for replicas, names in (0, ["appendonlydir"]), (1, ["appendonlydir", "nodes.conf"]):
-        active, standby = pair((3, replicas, AOF), (1, 0, "rdbcompression no"))
+    much older. With its nodes.conf, the shard also forgets the import, and only a failover claims the slot again. A
+    standby of two shards moves the slot meanwhile."""
+    both = ["appendonlydir", "nodes.conf"]
+    for replicas, names, standby_shards in (0, ["appendonlydir"], 1), (1, both, 1), (1, both, 2):
+        active, standby = pair((3, replicas, AOF), (standby_shards, 0, "rdbcompression no"))
         target, *others = shard = active.nodes[1::3]
         ok(active, "SET", "{b}precious", "only in the copy")  # in slot 3300
         time.sleep(10)
@@ -340,6 +342,8 @@ def migration_in_lost_tail():
             node.kill()
         for path, content in files.items():
             path.write_bytes(content)
+        if standby_shards > 1:
+            move(standby, 3300, 3300, 0, 1)
         for node in shard:
             node.start()
         for replica in others:
