@@ -106,13 +106,21 @@ static void redact_dryrun(struct slice *argv, uint32_t argc)
 
 static redactor *redactor_of(const struct command *cmd, const struct slice *argv, uint32_t argc);
 
+/* The name of a command that carries a password may be misspelt or missing. */
+static void redact_unknown(struct slice *argv, uint32_t argc)
+{
+    redact_rest(argv, argc, command_lookup_called(argv[0]) ? 1 : 0);
+}
+
 /* COMMAND GETKEYS command [argument ...]. Returns the redactor of that command, or nullptr. */
 static redactor *inner_redactor(const struct slice *argv, uint32_t argc)
 {
-    const struct command *cmd = argc > 2 ? command_lookup_called(argv[2]) : nullptr;
+    if (argc <= 2)
+        return nullptr;
+    const struct command *cmd = command_lookup_called(argv[2]);
     if (cmd && cmd->subcommands && argc > 3)
         cmd = command_sub_lookup(cmd, argv[3]);
-    return cmd ? redactor_of(cmd, argv + 2, argc - 2) : nullptr;
+    return cmd ? redactor_of(cmd, argv + 2, argc - 2) : redact_unknown;
 }
 
 static void redact_getkeys(struct slice *argv, uint32_t argc)
