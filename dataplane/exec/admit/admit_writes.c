@@ -186,7 +186,9 @@ enum admit_decision admit_check_memory(struct call *c, struct admit_refusal *r)
         return refuse_oom(c, r);
     if (!(grows || may_grow) || !c->worker->config->maxmemory_bytes)
         return ADMIT_PASS;
-    switch (ks_make_room(c->ks, admit_request_bytes(c))) {
+    /* A suspended command has paid for its arguments at its first admission. If each admission took
+     * that much eviction credit, a large one would never pass two in a row. */
+    switch (ks_make_room(c->ks, c->work ? 0 : admit_request_bytes(c))) {
     case KS_ROOM_LATER:
         return admit_hold_write();
     case KS_ROOM_NONE:

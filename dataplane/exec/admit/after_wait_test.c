@@ -224,10 +224,15 @@ static void snapshot_behind(bool on)
     limit_set(WRITES_HELD, on);
 }
 
-static void slot_paused(bool on)
+static void slot_state_set(enum slot_pause state)
 {
     uint64_t slots[SLOTS / 64] = {[SLOT_A / 64] = UINT64_C(1) << SLOT_A % 64};
-    slot_pause_order(worker->node, slots, on ? SLOTS_PAUSED : SLOTS_OPEN);
+    slot_pause_order(worker->node, slots, state);
+}
+
+static void slot_paused(bool on)
+{
+    slot_state_set(on ? SLOTS_PAUSED : SLOTS_OPEN);
 }
 
 static void few_replicas(bool on)
@@ -490,6 +495,38 @@ static void concurrent_long_writes_keep_to_maxmemory(void **state)
     long_writes_overshoot_by_one("allkeys-lru", script, "");
 }
 
+/* Returns a command of 4 MB. */
+static const char *large_write(void)
+{
+    constexpr int ELEMENTS = 400;
+    constexpr int ELEMENT_BYTES = 10'000;
+    static char text[ELEMENTS * (ELEMENT_BYTES + 16)];
+    char *end = text + sprintf(text, "*%d\r\n$5\r\nRPUSH\r\n$4\r\n{a}k\r\n", 2 + ELEMENTS);
+    for (int i = 0; i < ELEMENTS; i++)
+        end += sprintf(end, "$%d\r\n%*s\r\n", ELEMENT_BYTES, ELEMENT_BYTES, "");
+    return text;
+}
+
+/* It needs more eviction than one admission does. */
+static void a_large_write_runs_long_before_eviction_ends(void **state)
+{
+    node_start(false);
+    test_node_config(node, "enable-debug-command", "yes");
+    TEST_SAYS(admin, "DEBUG POPULATE 100000 key 400\r\n", OK);
+    size_t full_bytes = ks_used_bytes(worker->ks->shared);
+    test_node_config(node, "maxmemory-policy", "allkeys-lru");
+    test_node_job_budget(node, 0);
+    test_node_config(node, "maxmemory", "10mb");
+    const char *text = large_write();
+    test_stream_push(client->stream, text, strlen(text));
+    for (unsigned loops = 0; test_replies(client, nullptr)[0] == '\0'; loops++) {
+        assert_true(loops < 10'000'000);
+        test_lcore_run(node, 0);
+    }
+    assert_in_range(ks_used_bytes(worker->ks->shared), full_bytes / 2, full_bytes);
+    node_stop();
+}
+
 /* ---- CLIENT PAUSE ---- */
 
 static void pause_follows_a_queued_write(const char *pause, const char *reply)
@@ -661,12 +698,7 @@ static void a_postponed_read_is_answered_after_a_half_close(void **state)
 
 static void the_arguments_of_a_waiting_command_count_for_its_client(void **state)
 {
-    constexpr int ELEMENTS = 400;
-    constexpr int ELEMENT_BYTES = 10'000;
-    static char text[ELEMENTS * (ELEMENT_BYTES + 16)];
-    char *end = text + sprintf(text, "*%d\r\n$5\r\nRPUSH\r\n$4\r\n{a}k\r\n", 2 + ELEMENTS);
-    for (int i = 0; i < ELEMENTS; i++)
-        end += sprintf(end, "$%d\r\n%*s\r\n", ELEMENT_BYTES, ELEMENT_BYTES, "");
+    const char *text = large_write();
     for (unsigned is_postponed = 0; is_postponed < 2; is_postponed++) {
         node_start(false);
         if (is_postponed) {
@@ -713,6 +745,7 @@ int main(void)
         cmocka_unit_test(a_read_behind_a_resync_is_refused),
         cmocka_unit_test(a_walk_that_a_resync_interrupts_is_refused),
         cmocka_unit_test(concurrent_long_writes_keep_to_maxmemory),
+        cmocka_unit_test(a_large_write_runs_long_before_eviction_ends),
         cmocka_unit_test(the_reply_to_a_pause_follows_earlier_writes),
         cmocka_unit_test(a_transaction_can_end_its_own_pause),
         cmocka_unit_test(unpause_cancels_a_pause_that_waits),
