@@ -17,6 +17,7 @@
 #include "park.h"
 #include "pause.h"
 #include "reserve.h"
+#include "slot_pause.h"
 #include "slowlog.h"
 #include "stats.h"
 #include "transaction.h"
@@ -286,7 +287,11 @@ static enum admit_decision decide_applied(struct call *c, struct admit_refusal *
 {
     /* Not admit_may_write(), which would note the keys as a client's and let them expire here. */
     bool is_refused = admit_only_reads(c) && admit_flags(c) & CMD_WRITE;
-    return is_refused ? admit_refuse(r, admit_write_refusal(c)) : ADMIT_PASS;
+    if (is_refused)
+        return admit_refuse(r, admit_write_refusal(c));
+    /* A restart may have put a standby's transaction behind the barrier of a slot migration. */
+    bool may_be_feed = session_imports(c->session) && c->command->flags & CMD_EXEC;
+    return may_be_feed && slot_seal_holds(c) ? ADMIT_HOLD : ADMIT_PASS;
 }
 
 enum admit_decision admit_again(struct call *c)

@@ -5,6 +5,7 @@
 #include "barrier.h"
 #include "claim.h"
 #include "cluster_view.h"
+#include "import_session.h"
 #include "job.h"
 #include "one_client.h"
 #include "slot_pause.h"
@@ -527,6 +528,29 @@ static void a_large_write_runs_long_before_eviction_ends(void **state)
     node_stop();
 }
 
+/* ---- a standby's feed ---- */
+
+/* The feed applies the transaction again later, without the slots that have left. */
+static void a_feed_gets_back_a_transaction_for_a_sealed_slot(void **state)
+{
+    node_start(false);
+    struct session *s = client->stream->stream.user;
+    key_take();
+    request(client, "MULTI\r\nINCR {b}k\r\nINCR {a}k\r\nEXEC\r\n");
+    test_replies(client, nullptr);
+    s->flags |= SESSION_IMPORT;
+    slot_state_set(SLOTS_SEALED);
+    key_give();
+    run_loops();
+    assert_false(exists("{a}k") || exists("{b}k"));
+    assert_false(s->flags & SESSION_PARKED || s->reply.failed);
+
+    s->flags &= ~SESSION_IMPORT;
+    slot_state_set(SLOTS_OPEN);
+    SAYS("EXEC", "*2\r\n:1\r\n:1\r\n");
+    node_stop();
+}
+
 /* ---- CLIENT PAUSE ---- */
 
 static void pause_follows_a_queued_write(const char *pause, const char *reply)
@@ -746,6 +770,7 @@ int main(void)
         cmocka_unit_test(a_walk_that_a_resync_interrupts_is_refused),
         cmocka_unit_test(concurrent_long_writes_keep_to_maxmemory),
         cmocka_unit_test(a_large_write_runs_long_before_eviction_ends),
+        cmocka_unit_test(a_feed_gets_back_a_transaction_for_a_sealed_slot),
         cmocka_unit_test(the_reply_to_a_pause_follows_earlier_writes),
         cmocka_unit_test(a_transaction_can_end_its_own_pause),
         cmocka_unit_test(unpause_cancels_a_pause_that_waits),

@@ -1,8 +1,11 @@
 #include "slot_pause.h"
 #include <stdlib.h>
 #include <string.h>
+#include "handler.h"
+#include "hash_slots.h"
 #include "redirect.h"
 #include "reserve.h"
+#include "transaction.h"
 
 struct pause_mail {
     struct mail mail; /* first */
@@ -45,6 +48,27 @@ bool slot_pause_holds(struct call *c)
     return c->command->role != ROLE_PUBLISH;
 }
 
+static bool slot_is_sealed(const struct worker *w, unsigned hash_slot)
+{
+    return w->sealed_slots[hash_slot / 64] >> (hash_slot % 64) & 1;
+}
+
+/* A standby's transactions span slots, and only their keys change any. */
+static bool transaction_has_sealed_key(const struct call *c)
+{
+    bool has = false;
+    for (const struct queued_command *q = c->session->transaction->first; q && !has; q = q->next) {
+        struct call queued = call_within(c, q->command, q->argv, q->argc, q->database);
+        struct key room[COMMAND_KEYS_INLINE], *allocated = nullptr;
+        if (q->command->keys[0].begin != 0)
+            command_keys_find(&queued, room, &allocated);
+        for (uint32_t i = 0; i < queued.key_count; i++)
+            has |= slot_is_sealed(c->worker, key_hash_slot(&queued.keys[i]));
+        free(allocated);
+    }
+    return has;
+}
+
 bool slot_seal_holds(struct call *c)
 {
     const uint64_t *sealed = c->worker->sealed_slots;
@@ -52,8 +76,10 @@ bool slot_seal_holds(struct call *c)
     uint64_t any = 0;
     if (likely_true(!(c->worker->write_limits & WRITES_SLOTS_PAUSED)))
         return false;
+    if (c->command->flags & CMD_EXEC)
+        return c->session->flags & SESSION_MULTI && transaction_has_sealed_key(c);
     if (redirect_find_slot(c, &slot))
-        return sealed[slot / 64] >> (slot % 64) & 1;
+        return slot_is_sealed(c->worker, slot);
     for (unsigned i = 0; i < SLOTS / 64; i++)
         any |= sealed[i];
     return any != 0;

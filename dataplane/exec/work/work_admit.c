@@ -8,6 +8,7 @@
 #include "claim.h"
 #include "client_memory.h"
 #include "exec_worker.h"
+#include "import_session.h"
 #include "park.h"
 #include "work.h"
 #include "work_private.h"
@@ -201,6 +202,9 @@ enum work_admission work_admit(struct work *w)
     enum admit_decision decision = decide(w, w->claim);
     if (!admit_waits(decision))
         return decision == ADMIT_PASS ? WORK_ADMITTED : WORK_REJECTED;
+    /* A standby's feed gets its transaction back, so that it can remove the slots that leave. */
+    if (session_imports(w->call.session))
+        return WORK_REJECTED;
     work_growth_leave(w);
     if (w->claim)
         blocking_claim_release(w->call.worker, w->claim);

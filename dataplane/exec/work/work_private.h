@@ -81,7 +81,7 @@ bool work_slots_note(struct work *w);
 enum work_admission : uint8_t {
     WORK_ADMITTED,
     WORK_WAITS,    /* the job's due time is set */
-    WORK_REJECTED, /* the reply is written */
+    WORK_REJECTED, /* the reply, if there is one, is written */
 };
 /* The two steps before a command begins: it waits for its place, and then passes admission again.
  * It must begin immediately after the second. */
