@@ -93,8 +93,10 @@ void sim_check_started(struct sim_node *node)
     memset(j->fail_told_us, 0, sizeof(j->fail_told_us));
     memset(j->records, 0, sizeof(j->records));
     memset(j->death_us, 0, sizeof(j->death_us));
+    memset(j->heard_us, 0, sizeof(j->heard_us));
+    memset(j->vouched_us, 0, sizeof(j->vouched_us));
     for (unsigned i = 0; i < sim->count; i++)
-        j->heard_us[i] = j->known_us[i] = j->vouched_us[i] = sim->now_us;
+        j->known_us[i] = sim->now_us;
     for (unsigned shard = 0; shard < SIM_FAULTY_MAX; shard++)
         j->owners[shard] = -1;
 }

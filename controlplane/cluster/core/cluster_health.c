@@ -22,10 +22,29 @@ static bool is_unsuspected(const struct cluster *c, const struct cluster_node *n
     return !node_has(n, BUS_NODE_FAIL | BUS_NODE_PFAIL) || answers_despite_fail(c, n);
 }
 
+static bool was_heard(const struct cluster *c, const struct cluster_node *n, const void *ctx)
+{
+    return n == c->self || n->heard;
+}
+
+/* This node does not suspect a voter for its own stalls. But the voter's timeout has continued
+ * meanwhile, and it may have elected a successor. */
+static bool is_overdue(const struct cluster *c, const struct cluster_node *n)
+{
+    return n->forgiven_us != 0 && n->ping_sent_us != 0 &&
+           c->now_us - node_life_us(n) + n->forgiven_us > cluster_timeout_us(c);
+}
+
 static bool is_reached(const struct cluster *c, const struct cluster_node *n, const void *ctx)
 {
-    return node_is_reachable(c, n, ctx) ||
-           ((!c->stalled || n->heard) && answers_despite_fail(c, n));
+    return is_unsuspected(c, n, ctx) && (!c->stalled || was_heard(c, n, ctx)) && !is_overdue(c, n);
+}
+
+/* A node that has just started suspects no voter yet, so a primary must have heard a majority. */
+static bool has_majority(struct cluster *c)
+{
+    c->confirmed = c->confirmed || cluster_is_quorum(c, was_heard, nullptr);
+    return (c->confirmed || !node_is_primary(c->self)) && cluster_is_quorum(c, is_reached, nullptr);
 }
 
 /* The short minority after a stall is not reported. */
@@ -51,7 +70,7 @@ static bool health_compute(struct cluster *c)
         if (c->nodes[i]->slot_count > 0 && node_has(c->nodes[i], BUS_NODE_FAIL))
             ok = false;
     quorum_note(c);
-    if (!cluster_is_quorum(c, is_reached, NULL)) {
+    if (!has_majority(c)) {
         ok = false;
         c->minority_us = c->now_us;
     } else {

@@ -227,6 +227,52 @@ static void restarted_primary_waits_two_seconds(void **state)
     test_net_free(net);
 }
 
+static void restarted_primary_waits_for_a_majority(void **state)
+{
+    struct test_net *net = three_primaries(10);
+    struct cluster_config config = *test_net_config(net, 0);
+    config.node_timeout_ms = 15 * TIMEOUT_MS;
+    test_net_configure(net, 0, &config);
+    test_net_run(net, 1000);
+    test_net_crash(net, 0);
+    test_net_partition(net, 1u << 0);
+    test_net_restart(net, 0);
+    for (unsigned ms = 0; ms < 10 * TIMEOUT_MS; ms += 10) {
+        test_net_run(net, 10);
+        assert_false(test_net_view(net, 0)->ok);
+    }
+    test_net_partition(net, 0);
+    assert_int_not_equal(test_net_until(net, 10'000, test_net_all_ok), UINT64_MAX);
+    test_net_free(net);
+}
+
+/* Stalls node 0 repeatedly, for too short a time to end its lease. Returns when it stopped serving,
+ * in ms, or UINT64_MAX. */
+static uint64_t stall_until_down(struct test_net *net, uint64_t stall_ms, uint64_t awake_ms)
+{
+    for (uint64_t ms = 0; ms < 8 * TIMEOUT_MS; ms += stall_ms + awake_ms) {
+        if (!test_net_view(net, 0)->ok)
+            return ms;
+        test_net_pause(net, 0, stall_ms);
+        test_net_run(net, stall_ms + awake_ms);
+    }
+    return UINT64_MAX;
+}
+
+static void stalls_do_not_keep_an_isolated_primary_serving(void **state)
+{
+    for (uint64_t stall_ms = 300; stall_ms < TIMEOUT_MS / 2; stall_ms += 45) {
+        for (uint64_t awake_ms = 20; awake_ms < 200; awake_ms *= 2) {
+            struct test_net *net = three_primaries(stall_ms + awake_ms);
+            assert_int_equal(stall_until_down(net, stall_ms, awake_ms), UINT64_MAX);
+            test_net_partition(net, 1u << 0);
+            assert_in_range(stall_until_down(net, stall_ms, awake_ms), 1,
+                            TIMEOUT_MS + stall_ms + awake_ms + 100);
+            test_net_free(net);
+        }
+    }
+}
+
 /* The flag ends with the suspicion of either voter, because the other one is no majority. */
 static void failed_owner_comes_back(void **state)
 {
@@ -304,6 +350,8 @@ int main(void)
         cmocka_unit_test(silence_during_a_stall_does_not_count),
         cmocka_unit_test(primary_that_stood_still_looks_around),
         cmocka_unit_test(restarted_primary_waits_two_seconds),
+        cmocka_unit_test(restarted_primary_waits_for_a_majority),
+        cmocka_unit_test(stalls_do_not_keep_an_isolated_primary_serving),
         cmocka_unit_test(failed_owner_comes_back),
         cmocka_unit_test(failed_replica_comes_back_at_once),
         cmocka_unit_test(loss_makes_no_failure),

@@ -126,8 +126,10 @@ static void life_look(const struct cluster *c, struct cluster_node *n)
     const struct cluster_link *links[] = {n->link, n->inbound};
     for (unsigned i = 0; i < count_of(links); i++) {
         uint64_t heard_us = cluster_link_heard_us(c, links[i]);
-        if (heard_us > n->data_received_us)
-            n->data_received_us = heard_us;
+        if (heard_us <= n->data_received_us)
+            continue;
+        n->data_received_us = heard_us;
+        n->forgiven_us = 0;
     }
 }
 
@@ -177,6 +179,7 @@ static void node_tick(struct cluster *c, struct cluster_node *n)
     }
     if (n->ping_sent_us == 0 || n->suspected)
         return;
+    c->health_want |= n->forgiven_us != 0; /* it stops counting before it is suspected */
     miss_check(c, n);
     if (is_gone(c, n))
         cluster_suspect(c, n);
@@ -255,6 +258,7 @@ static void stall_forgive(struct cluster *c)
         time_move(&c->nodes[i]->ping_sent_us, late_us, c->now_us);
         time_move(&c->nodes[i]->data_received_us, late_us, c->now_us);
         time_move(&c->nodes[i]->died_us, late_us, c->now_us);
+        c->nodes[i]->forgiven_us += late_us;
     }
     if (late_us > cluster_timeout_us(c) / 2)
         stalled(c);

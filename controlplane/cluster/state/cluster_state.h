@@ -50,7 +50,7 @@ struct cluster_node {
     struct cluster_link *link;
     struct cluster_link *inbound;
     char shard_id[BUS_NAME_SIZE + 1]; /* empty: not known */
-    bool heard;                       /* since our last long stall */
+    bool heard;                       /* since this node's start, or its last long stall */
     bool suspected;  /* first-hand, until its next PONG. PFAIL shows it unless FAIL is set */
     uint16_t handle; /* in the slot table; stable for the node's life */
     uint32_t replica_count;
@@ -61,6 +61,7 @@ struct cluster_node {
     uint64_t current_epoch; /* the greatest that it has shown: an older header came late */
     uint64_t doubt_us;      /* since when its headers show an older epoch; 0: they do not */
     uint64_t created_us, data_received_us, fail_us;
+    uint64_t forgiven_us; /* how far this node's stalls have moved its times since it was heard */
     uint64_t died_us;     /* a link ended with its process, nothing was heard since; 0: none did */
     uint64_t evidence_us; /* when its latest PING, PONG or death occurred; a stall keeps it */
     uint64_t open_at_us;  /* not before */
@@ -216,6 +217,7 @@ struct cluster {
 
     /* cluster_health.c */
     bool ok, health_want;
+    bool confirmed; /* it has heard a majority since its start */
     bool stalled; /* stood still for longer than the lease; not heard a majority since */
     /* The end of the last stall that outlasted the lease or a step-down; 0: none did. */
     uint64_t stall_end_us;

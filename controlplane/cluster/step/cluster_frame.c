@@ -41,6 +41,7 @@ static void life_take(const struct cluster *c, struct cluster_node *n, bool ping
             n->evidence_us = c->event_us;
     }
     n->heard = true;
+    n->forgiven_us = 0;
 }
 
 static void pong_take(struct cluster *c, struct cluster_node *n)
