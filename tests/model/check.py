@@ -209,6 +209,7 @@ MUTANTS = {
     "two_unheard_replacements": ("manual_failovers", "one_vote_per_shard"),
 
     "believe_any_fail": ("every_cut", "fail_needs_quorum"),
+    "count_dead_voters": ("every_cut", "fail_needs_living_quorum"),
     "only_contact_clears_fail": ("every_cut", "no_stale_fail"),
     "records_not_relayed": ("every_cut", "no_stale_fail"),
     "vote_on_hearsay": ("every_cut", "keeps_role"),

@@ -31,6 +31,11 @@ hidden byte i, connected;
 #define SUSPECTING (OTHER_VOTERS & ~reaches[PRIMARY])
 #define RECORDED(n) (SUSPECTING ^ outdated[n]) /* the suspicions in the records of node n */
 #define SUPPORTS_FAIL(n) (resigned || MAJORITY(RECORDED(n)))
+/* Node n disregards the suspicion of a voter that both it and a majority have lost. */
+#define IS_LOST(n, v) (!HAS(reaches[n], v) && MAJORITY(~reaches[v]) && !MUTANT(count_dead_voters))
+#define LOST(n) (IS_LOST(n, 1) << 1 | IS_LOST(n, 2) << 2 | IS_LOST(n, 3) << 3 | IS_LOST(n, 4) << 4)
+#define IS_DEAD(v) (reaches[v] == BIT(v))
+#define DEAD (IS_DEAD(1) << 1 | IS_DEAD(2) << 2 | IS_DEAD(3) << 3 | IS_DEAD(4) << 4)
 #define KEEPS_ROLE (!resigned && MAJORITY(reaches[PRIMARY]))
 #define REPLACEABLE MAJORITY(reaches[REPLICA] & (resigned -> OTHER_VOTERS : SUSPECTING))
 
@@ -75,7 +80,8 @@ end:
     :: receive(n, 5)
     :: d_step {
         n != PRIMARY && !HAS(failed, n) &&
-        (resigned -> HAS(reaches[n], PRIMARY) : MAJORITY(RECORDED(n))) ->
+        (resigned -> HAS(reaches[n], PRIMARY) : MAJORITY(RECORDED(n) & ~LOST(n))) ->
+        REQUIRE(fail_needs_living_quorum, resigned || MAJORITY(RECORDED(n) & (~DEAD | BIT(n))));
         failed = failed | BIT(n)
     }
     :: d_step {

@@ -40,8 +40,11 @@ enum voter_verdict voter_verdict(const struct cluster *c, const struct cluster_n
         return VERDICT_SUSPECTS;
     if (voter == c->self)
         return n->data_received_us != 0 ? VERDICT_REACHES : VERDICT_UNKNOWN;
+    /* A dead voter can neither withdraw its suspicion nor elect a successor. One that has failed
+     * but answers this node can still vote. */
+    bool may_be_dead = voter->suspected && node_has(voter, BUS_NODE_FAIL);
     if (voter->records.bytes && node_record_suspects(&voter->records.view, n->id))
-        return VERDICT_SUSPECTS;
+        return may_be_dead ? VERDICT_UNKNOWN : VERDICT_SUSPECTS;
     bool known = node_record_is_current(voter) && node_record_says(voter, NODE_RECORD_COMPLETE);
     return known ? VERDICT_REACHES : VERDICT_UNKNOWN;
 }

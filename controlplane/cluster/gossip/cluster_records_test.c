@@ -238,6 +238,24 @@ static void a_failed_implicit_voter_makes_no_majority(void **state)
     assert_false(cluster_state_ok(node(1)));
 }
 
+/* Nodes 3 and 4 die while they suspect node 0. Node 1 still reaches a majority with 0 and 2. */
+static void suspicions_of_dead_voters_fail_no_primary(void **state)
+{
+    for (unsigned cut_after_ms = 0; cut_after_ms <= 3000; cut_after_ms += 500, end(state)) {
+        start(5, 5);
+        node(1)->config.require_full_coverage = false;
+        cuts[0] = 1u << 3 | 1u << 4;
+        test_net_run(net, 3000);
+        test_net_crash(net, 3);
+        test_net_crash(net, 4);
+        test_net_run(net, cut_after_ms);
+        cuts[0] = 1u << 2;
+        test_net_run(net, 6000);
+        assert_int_equal(test_net_flags(net, 1, 0) & BUS_NODE_FAIL, 0);
+        assert_true(cluster_state_ok(node(1)));
+    }
+}
+
 /* Node 1 has voted for node 5, which has become silent and may have replaced node 2. */
 static void an_open_vote_prevents_a_vouch(void **state)
 {
@@ -431,6 +449,7 @@ int main(void)
         cmocka_unit_test_teardown(a_voter_that_reaches_the_primary_denies, end),
         cmocka_unit_test_teardown(voters_in_a_minority_vouch_for_each_other, end),
         cmocka_unit_test_teardown(a_failed_implicit_voter_makes_no_majority, end),
+        cmocka_unit_test_teardown(suspicions_of_dead_voters_fail_no_primary, end),
         cmocka_unit_test_teardown(an_open_vote_prevents_a_vouch, end),
         cmocka_unit_test_teardown(the_end_of_a_doubt_restarts_the_election, end),
         cmocka_unit_test_teardown(a_successor_deletes_the_keys_of_a_slot_that_its_primary_lost,
