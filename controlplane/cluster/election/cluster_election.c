@@ -28,9 +28,6 @@ void election_init(struct cluster *c)
 {
     c->election.reserved_epoch = c->current_epoch;
     election_votes_forget(c);
-    /* The file does not name the candidates that have had a vote. */
-    for (uint32_t i = 0; i < c->node_count; i++)
-        c->nodes[i]->election.supported_epoch = c->last_vote_epoch;
 }
 
 void election_fini(struct cluster *c)

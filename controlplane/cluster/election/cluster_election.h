@@ -93,6 +93,9 @@ void vouch_request(struct cluster *c, const struct cluster_node *candidate, uint
 /* Returns true if a quorum, this voter included, has vouched for it in the epoch. */
 bool vouch_suffices(const struct cluster *c, uint64_t epoch);
 cluster_message_handler vouch_message_take;
+/* The votes that may have elected a replica, in nodes.conf. */
+void vouch_save(const struct cluster *c, struct text *text);
+void vouch_load(struct cluster *c, const struct nodes_conf *saved);
 
 /* ---- cluster_manual.c ---- */
 

@@ -13,6 +13,7 @@
 #include <stdio.h>
 #include "cluster_election.h"
 #include "handover_record.h"
+#include "nodes_conf.h"
 #include "numbers.h"
 
 struct vouch {
@@ -26,11 +27,32 @@ struct vouch {
 static bool vote_is_open(const struct cluster_node *replica)
 {
     uint64_t epoch = replica->election.supported_epoch;
-    if (epoch <= replica->primary->config_epoch)
+    if (epoch <= node_shard_epoch(replica))
         return false;
     bool has_given_up = replica->current_epoch >= epoch && node_record_is_current(replica) &&
                         !node_record_says(replica, NODE_RECORD_CANDIDATE);
     return !has_given_up;
+}
+
+void vouch_save(const struct cluster *c, struct text *text)
+{
+    for (uint32_t i = 0; i < c->node_count; i++) {
+        const struct cluster_node *n = c->nodes[i];
+        if (n != c->self && node_has(n, BUS_NODE_SLAVE) && vote_is_open(n))
+            nodes_conf_print_open_vote(text, n->id, n->election.supported_epoch);
+    }
+    nodes_conf_print_votes_listed(text, c->last_vote_epoch);
+}
+
+/* Redis, Valkey and 0.6.0 list no votes, so any replica may have had the last one. */
+void vouch_load(struct cluster *c, const struct nodes_conf *saved)
+{
+    bool are_listed = saved->votes_listed_epoch == saved->last_vote_epoch;
+    for (uint32_t i = 0; i < saved->node_count; i++) {
+        const struct nodes_conf_node *line = &saved->nodes[i];
+        cluster_node_find(c, line->id)->election.supported_epoch =
+            are_listed ? line->open_vote_epoch : saved->last_vote_epoch;
+    }
 }
 
 static bool may_vouch_for(const struct cluster *c, const struct cluster_node *voter)

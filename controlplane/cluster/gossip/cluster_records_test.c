@@ -275,6 +275,45 @@ static void an_open_vote_prevents_a_vouch(void **state)
     assert_in_range(test_net_until(net, 8000, writes_again), 0, 8000);
 }
 
+static void restart(unsigned i)
+{
+    test_net_crash(net, i);
+    test_net_restart(net, i);
+    test_net_run(net, 4000);
+}
+
+/* Node 1 has voted for node 5, but never for its own replica 4, which is down. */
+static void a_restart_opens_no_vote(void **state)
+{
+    start(3, 6);
+    test_net_crash(net, 4);
+    assert_string_equal(test_net_command(net, 5, "failover"), "+OK\r\n");
+    test_net_run(net, 1000);
+    assert_true(cluster_is_primary(node(5)));
+    restart(1);
+    cuts[1] = 1u << 5;
+    test_net_run(net, 2000);
+    test_net_crash(net, 0);
+    assert_in_range(test_net_until(net, 1400, writes_again), 900, 1400);
+}
+
+/* Node 5 gets the vote of node 1, and becomes silent. */
+static void a_restart_closes_no_vote(void **state)
+{
+    start(3, 6);
+    node(5)->current_epoch++;
+    inject(5, 1, cluster_build_plain(node(5), BUS_AUTH_REQUEST, BUS_MFLAG_FORCEACK));
+    test_net_run(net, 5);
+    assert_int_equal(cluster_counts_get(node(1))->votes_given, 1);
+    uint64_t epoch = node(5)->current_epoch;
+    test_net_crash(net, 5);
+    restart(1);
+    assert_int_equal(entry(1, 3)->election.supported_epoch, 0);
+    const struct cluster_node *candidate =
+        cluster_replica_next(node(1), entry(1, 2), &(uint32_t){});
+    assert_int_equal(candidate->election.supported_epoch, epoch);
+}
+
 /* Node 2 stalls when the election starts, and no voter can vouch for it. */
 static void the_end_of_a_doubt_restarts_the_election(void **state)
 {
@@ -451,6 +490,8 @@ int main(void)
         cmocka_unit_test_teardown(a_failed_implicit_voter_makes_no_majority, end),
         cmocka_unit_test_teardown(suspicions_of_dead_voters_fail_no_primary, end),
         cmocka_unit_test_teardown(an_open_vote_prevents_a_vouch, end),
+        cmocka_unit_test_teardown(a_restart_opens_no_vote, end),
+        cmocka_unit_test_teardown(a_restart_closes_no_vote, end),
         cmocka_unit_test_teardown(the_end_of_a_doubt_restarts_the_election, end),
         cmocka_unit_test_teardown(a_successor_deletes_the_keys_of_a_slot_that_its_primary_lost,
                                   end),

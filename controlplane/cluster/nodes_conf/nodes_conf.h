@@ -18,6 +18,9 @@
  * Synchronous replication adds "vars sync-register <register>" for each shard that has used it,
  * followed by "vars sync-holdings <holdings>" and "vars sync-listed <incarnation>" (sync_record.h).
  *
+ * A node that has voted writes "vars open-vote:<node> <epoch>" for each replica that its vote may
+ * have elected, and "vars votes-listed <lastVoteEpoch>" to show that there are no others.
+ *
  * An arbiter has a line "vars arbiter <node>". Once the set of voters has been changed, there is a
  * line "vars voters <register>" (voter_record.h). While the set is explicit, that line lacks the
  * word "vars", so that Redis, Valkey and earlier versions refuse the file instead of counting the
@@ -69,6 +72,7 @@ struct nodes_conf_node {
     char primary[BUS_NAME_SIZE + 1];
     uint64_t ping_sent_ms, pong_received_ms; /* wall clock */
     uint64_t config_epoch; /* as the line says: a replica's is its primary's, not its own */
+    uint64_t open_vote_epoch; /* of a vote that may have elected it; 0: none is listed */
     bool connected;
     bool arbiter;
     bool absent; /* it has missed a handover of slots: absent_replicas.h */
@@ -81,6 +85,7 @@ struct nodes_conf {
     struct nodes_conf_node *nodes; /* in the file's order; what they point at is freed with them */
     uint32_t node_count, myself;   /* index */
     uint64_t current_epoch, last_vote_epoch;
+    uint64_t votes_listed_epoch; /* the open votes are complete if it equals last_vote_epoch */
     struct handover_record *handovers;
     uint32_t handover_count;
     struct sync_register *registers; /* each shard once */
@@ -113,6 +118,9 @@ void nodes_conf_print_fields(struct text *out, const struct nodes_conf_node *nod
 void nodes_conf_print_handover(struct text *out, const struct handover_record *record);
 void nodes_conf_print_register(struct text *out, const struct sync_register *stored);
 void nodes_conf_print_absent(struct text *out, const char *id);
+/* These two print nothing for epoch 0. */
+void nodes_conf_print_open_vote(struct text *out, const char *id, uint64_t epoch);
+void nodes_conf_print_votes_listed(struct text *out, uint64_t last_vote_epoch);
 /* Prints nothing for the initial state. */
 void nodes_conf_print_voters(struct text *out, const struct voter_register *stored);
 void nodes_conf_print_site(struct text *out, const struct site_record *record, const char *breaks,

@@ -511,6 +511,16 @@ static bool read_absent(struct reader *r, struct slice id)
     return true;
 }
 
+static bool read_open_vote(struct reader *r, struct slice name, struct slice epoch)
+{
+    char id[BUS_NAME_SIZE + 1];
+    (void)handover_field_take(&name, ':');
+    struct nodes_conf_node *n = node_id_parse(name, id) ? find(r, id) : nullptr;
+    if (!n)
+        return refuse(r, "open-vote for a node that is not in the file");
+    return parse_63(epoch, &n->open_vote_epoch) || refuse(r, "invalid epoch");
+}
+
 static bool read_arbiter(struct reader *r, struct slice id)
 {
     char name[BUS_NAME_SIZE + 1];
@@ -565,6 +575,10 @@ static bool read_var(struct reader *r, struct slice name, struct slice value, st
         return read_holdings(r, value);
     if (word_is(name, "sync-listed"))
         return read_listed(r, value);
+    if (starts_with(name, NODES_CONF_OPEN_VOTE_VAR))
+        return read_open_vote(r, name, value);
+    if (word_is(name, "votes-listed"))
+        return parse_63(value, &r->conf->votes_listed_epoch) || refuse(r, "invalid epoch");
     if (word_is(name, "arbiter"))
         return read_arbiter(r, value);
     if (word_is(name, "voters"))

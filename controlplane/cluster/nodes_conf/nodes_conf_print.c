@@ -112,6 +112,18 @@ void nodes_conf_print_absent(struct text *out, const char *id)
     text_printf(out, "vars missed-handover %s\n", id);
 }
 
+void nodes_conf_print_open_vote(struct text *out, const char *id, uint64_t epoch)
+{
+    if (epoch != 0)
+        text_printf(out, "vars " NODES_CONF_OPEN_VOTE_VAR "%s %" PRIu64 "\n", id, epoch);
+}
+
+void nodes_conf_print_votes_listed(struct text *out, uint64_t last_vote_epoch)
+{
+    if (last_vote_epoch != 0)
+        text_printf(out, "vars votes-listed %" PRIu64 "\n", last_vote_epoch);
+}
+
 void nodes_conf_print_handover(struct text *out, const struct handover_record *record)
 {
     text_printf(out, "vars slot-handover ");
@@ -207,6 +219,9 @@ void nodes_conf_print(struct text *out, const struct nodes_conf *conf)
             nodes_conf_print_absent(out, conf->nodes[i].id);
     for (uint32_t i = 0; i < conf->register_count; i++)
         nodes_conf_print_register(out, &conf->registers[i]);
+    for (uint32_t i = 0; i < conf->node_count; i++)
+        nodes_conf_print_open_vote(out, conf->nodes[i].id, conf->nodes[i].open_vote_epoch);
+    nodes_conf_print_votes_listed(out, conf->votes_listed_epoch);
     nodes_conf_print_voters(out, &conf->voters);
     nodes_conf_print_site(out, &conf->site, conf->site_breaks, &conf->site_loss);
     nodes_conf_print_vars(out, conf->current_epoch, conf->last_vote_epoch, conf->has_checksum);

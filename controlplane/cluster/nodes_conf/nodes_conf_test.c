@@ -128,6 +128,8 @@ static void test_identity(void **state)
     /* ours */
     expect_identity(LINE_A "\n" LINE_B "\n"
                            "vars shard-id:" A " " S "\nvars shard-id:" B " " Z "\n" VARS "\n");
+    expect_identity(LINE_A "\n" LINE_B "\n" LINE_C "\n"
+                           "vars open-vote:" C " 1\nvars votes-listed 1\n" VARS "\n");
 }
 
 static void test_ours_with_checksum(void **state)
@@ -376,6 +378,8 @@ static void test_vars_refused(void **state)
                    "line 3: node entry after the first vars line");
     expect_refused(LINE_A "\nvars shard-id:" B " " S "\n" VARS "\n",
                    "line 2: shard id for a node that is not in the file");
+    expect_refused(LINE_A "\nvars open-vote:" B " 1\n" VARS "\n",
+                   "line 2: open-vote for a node that is not in the file");
     expect_refused(LINE_A "\nvars shard-id:" A " " S "\nvars shard-id:" A " " Z "\n" VARS "\n",
                    "line 3: duplicate shard id for a node");
     expect_refused(STOCK "vars currentEpoch 2 lastVoteEpoch 1 shard-id:" C " " S "\n",

@@ -14,6 +14,7 @@ static const struct nodes_conf_flag {
 };
 #define NODES_CONF_NO_FLAGS "noflags"
 #define NODES_CONF_SHARD_VAR "shard-id:"
+#define NODES_CONF_OPEN_VOTE_VAR "open-vote:"
 #define NODES_CONF_CHECKSUM_DIGITS 16
 
 /* Of the file's text before the digits, without the addresses of nodes. */

@@ -143,6 +143,7 @@ void cluster_print_file(const struct cluster *c, struct text *text)
     }
     handover_save(c, text);
     sync_save(c, text);
+    vouch_save(c, text);
     nodes_conf_print_voters(text, &c->voters.stored);
     nodes_conf_print_site(text, &c->site.decided, c->site.summary.breaks, &c->site.summary.loss);
     nodes_conf_print_vars(text, election_saved_epoch(c), c->last_vote_epoch, true);

@@ -1,6 +1,7 @@
 /* nodes.conf: the state as the file has it, and back. */
 #include <stdlib.h>
 #include <string.h>
+#include "cluster_election.h"
 #include "cluster_print.h"
 #include "nodes_conf.h"
 #include "slot_handover.h"
@@ -95,6 +96,7 @@ bool cluster_load(struct cluster *c, const struct nodes_conf *saved)
     load_moves(c, &saved->nodes[saved->myself]);
     handover_restore(c, saved);
     sync_load(c, saved);
+    vouch_load(c, saved);
     c->voters.stored = saved->voters;
     c->site.decided = c->site.summary.record = saved->site;
     c->site.summary.loss = saved->site_loss;
