@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Checks the Promela models of failover, synchronous replication, the voter set, ACCEPT-LOSS and the switchover.
+"""Checks the Promela models of failover, synchronous replication, resuming, the voter set, ACCEPT-LOSS and the switchover.
 
 Each configuration must be searched completely without a violation, each REACHED state must occur in one of them, and
 each mutant must violate the property that its rule protects.
@@ -100,6 +100,11 @@ CONFIGURATIONS = {
         "mixed_voters": {"VOTERS": 5, "OUR_VOTERS": 3},
         "seven_voters": {"VOTERS": 7, "OUR_VOTERS": 5},
     }, {}),
+    # TERMS is at most 3. CHANGES are joins and removals.
+    "resume": ({
+        "two_copies": {"NODES": 2, "TERMS": 3, "WRITES": 3, "CRASHES": 3, "CHANGES": 3},
+        "three_copies": {"NODES": 3, "TERMS": 3, "WRITES": 2, "CRASHES": 3, "CHANGES": 1},
+    }, {}),
     "voters": ({
         "concurrent_changes": voters(LISTS=3, BALLOTS=3),
         "replace_two_of_three": voters(LIST_SIZE=3, LIST_SHIFT=2, LOSSES=1, PROPOSERS=0b10001),
@@ -180,6 +185,15 @@ MUTANTS = {
     "first_record_after_vote": ("three_voters", "no_asynchronous_successor"),
     "vote_for_outsider": ("three_voters", "no_asynchronous_successor"),
     "vote_forgotten_early": ("three_voters", "no_asynchronous_successor"),
+
+    "resume_from_any_copy": ("two_copies", "no_lost_write"),
+    "compare_only_offsets": ("two_copies", "no_lost_write"),
+    "resume_beside_intact_member": ("two_copies", "no_lost_write"),
+    "reports_before_prepare": ("two_copies", "no_lost_write"),
+    "resume_on_one_report": ("three_copies", "no_lost_write"),
+    "ignore_former_members": ("two_copies", "no_lost_write"),
+    "first_record_forgets_members": ("two_copies", "no_lost_write"),
+    "follow_older_term": ("three_copies", "no_erased_copy"),
 
     "skip_joint_record": ("replace_two_of_three", "one_quorum"),
     "quorum_of_old_list_only": ("replace_two_of_three", "one_quorum"),

@@ -1,0 +1,192 @@
+/* A shard whose members have all lost their incarnations resumes from the most complete copy
+ * (ADR 62). A write that was answered is lost only if every member that stored it has lost it.
+ *
+ * sync_replication.pml shows that the witnesses behave like one register, which is atomic here. The
+ * log is modelled instead: each entry has the term that wrote it, and a crash keeps any prefix. One
+ * arbitrary answer is tracked. Any node may stand at any time, and reports may be delayed. */
+
+#include "parameters.pml"
+
+#define NODES_MAX 3
+#define BIT(n) (1 << (n))
+#define HAS(set, n) ((set) >> (n) & 1)
+#define ALL (BIT(NODES) - 1)
+#define MAX(a, b) ((a) > (b) -> (a) : (b))
+
+/* A log has up to two entries, and two bits for the term of each. Terms start at 1. */
+#define LENGTH(log) (((log) > 0) + ((log) > 3))
+#define PREFIX(log, length) ((log) & BIT(2 * (length)) - 1)
+#define LAST_TERM(log) ((log) > 3 -> (log) >> 2 : (log))
+#define EXTENDS(log, start) (PREFIX(log, LENGTH(start)) == (start))
+/* A copy with a greater position is more complete. */
+#define POSITION(log) ((MUTANT(compare_only_offsets) -> 0 : 4 * LAST_TERM(log)) + LENGTH(log))
+
+/* The register. */
+byte promised = 1, members;
+byte departed; /* the greatest position at which a member was dropped */
+
+byte copy[NODES_MAX];
+byte saved_term[NODES_MAX];
+byte intact;                  /* the members that still have the incarnation in the record */
+byte leading[NODES_MAX];      /* a term whose first record is stored; 0: none */
+byte candidate, ballot;       /* the node with the highest promise, while ballot is not 0 */
+byte reported, best;          /* the nodes that have answered it, and their greatest position */
+
+/* History, for the bounds and the properties. */
+byte answered; /* the log up to the tracked write; 0: none yet */
+byte holders;  /* the members that stored it, and that no crash has deprived of it */
+byte writes, crashes, changes;
+
+#define LEADS(p) (leading[p] != 0)
+#define MAY_STORE(p) (leading[p] == promised && changes < CHANGES)
+#define LACKS_ANSWER(log) (holders != 0 && !EXTENDS(log, answered))
+/* A former member can have an answered write that a copy behind `departed` lacks. */
+#define MUST_REPORT(n) \
+    ((POSITION(copy[n]) < departed && !MUTANT(ignore_former_members) -> ALL : members) & ~BIT(n))
+
+inline depart(p, dropped)
+{
+    departed = ((dropped) != 0 -> MAX(departed, POSITION(copy[p])) : departed);
+    members = members & ~(dropped);
+    intact = intact & members
+}
+
+inline reports_forget()
+{
+    reported = 0;
+    best = 0
+}
+
+/* The first record of a term lists only its primary. The others join again. */
+inline lead(n)
+{
+    REQUIRE(no_lost_write, !LACKS_ANSWER(copy[n]));
+    depart(n, (MUTANT(first_record_forgets_members) -> 0 : members & ~BIT(n)));
+    members = BIT(n);
+    intact = BIT(n);
+    leading[n] = ballot;
+    ballot = 0;
+    candidate = 0;
+    reports_forget()
+}
+
+inline crash(n, length)
+{
+    crashes++;
+    copy[n] = PREFIX(copy[n], length);
+    intact = intact & ~BIT(n);
+    holders = holders & ~(!EXTENDS(copy[n], answered) << n);
+    leading[n] = 0;
+    ballot = (candidate == n -> 0 : ballot)
+}
+
+proctype node(byte n)
+{
+end:
+    do
+    :: d_step {
+        LEADS(n) && writes < WRITES && LENGTH(copy[n]) < 2 ->
+        writes++;
+        copy[n] = copy[n] | leading[n] << 2 * LENGTH(copy[n])
+    }
+    /* All members have acknowledged the log. An old primary's winner does not. */
+    :: d_step {
+        LEADS(n) && HAS(members, n) && answered == 0 && copy[n] != 0 && intact == members &&
+        (!HAS(members, 0) || copy[0] == copy[n] && saved_term[0] == leading[n]) &&
+        (!HAS(members, 1) || copy[1] == copy[n] && saved_term[1] == leading[n]) &&
+        (!HAS(members, 2) || copy[2] == copy[n] && saved_term[2] == leading[n]) ->
+        answered = copy[n];
+        holders = members
+    }
+
+    /* A restart without a proof that the files are complete. */
+    :: d_step { crashes < CRASHES -> crash(n, 2) }
+    :: d_step { crashes < CRASHES && LENGTH(copy[n]) > 1 -> crash(n, 1) }
+    :: d_step { crashes < CRASHES && LENGTH(copy[n]) > 0 -> crash(n, 0) }
+
+    /* PREPARE. It supersedes an earlier candidate, whose first record the witnesses would refuse. */
+    :: d_step {
+        promised < TERMS ->
+        promised++;
+        saved_term[n] = promised;
+        leading[n] = 0;
+        candidate = n;
+        ballot = promised;
+        if
+        :: !MUTANT(reports_before_prepare) -> reports_forget()
+        :: else
+        fi
+    }
+    /* A member that has its incarnation does not report. It stands itself. */
+    :: d_step {
+        (ballot != 0 && candidate != n || MUTANT(reports_before_prepare)) && !HAS(reported, n) &&
+        (!HAS(intact, n) || MUTANT(resume_beside_intact_member)) ->
+        reported = reported | BIT(n);
+        best = MAX(best, POSITION(copy[n]))
+    }
+    :: d_step { ballot != 0 && candidate == n && HAS(intact, n) -> lead(n) }
+    :: d_step {
+        ballot != 0 && candidate == n && !HAS(intact, n) &&
+        (MUTANT(resume_on_one_report) && reported != 0 || (MUST_REPORT(n) & ~reported) == 0) &&
+        (POSITION(copy[n]) >= best || MUTANT(resume_from_any_copy)) ->
+        REACHED(resumed_without_former_member, holders != 0 && departed != 0 && reported == 0);
+        REACHED(resumed_from_former_member, holders != 0 && !HAS(members, n));
+        REACHED(resumed_after_loss, answered != 0 && !EXTENDS(copy[n], answered));
+        lead(n)
+    }
+    od
+}
+
+#define FOLLOWS(r, p) \
+    (LEADS(p) && (saved_term[r] <= leading[p] || MUTANT(follow_older_term)) && \
+     !(ballot != 0 && candidate == r))
+
+/* What passes between a primary p and another node r. */
+proctype pair(byte p, r)
+{
+end:
+    do
+    /* The stream, or a full resync of a node that is not in the set. */
+    :: d_step {
+        FOLLOWS(r, p) && (copy[r] != copy[p] || saved_term[r] < leading[p]) &&
+        (EXTENDS(copy[p], copy[r]) || !HAS(intact, r)) ->
+        REQUIRE(no_erased_copy, !HAS(holders, r) || EXTENDS(copy[p], answered));
+        copy[r] = copy[p];
+        saved_term[r] = MAX(saved_term[r], leading[p]);
+        leading[r] = 0
+    }
+    :: d_step {
+        MAY_STORE(p) && !HAS(members, r) && copy[r] == copy[p] && saved_term[r] == leading[p] ->
+        changes++;
+        members = members | BIT(r);
+        intact = intact | BIT(r)
+    }
+    :: d_step {
+        MAY_STORE(p) && HAS(members, r) ->
+        changes++;
+        depart(p, BIT(r))
+    }
+    od
+}
+
+/* Node 0 serves in term 1, and all nodes are members. */
+init
+{
+    byte a, b;
+    atomic {
+        read_parameters();
+        members = ALL;
+        intact = ALL;
+        leading[0] = 1;
+        for (a : 0 .. NODES - 1) {
+            saved_term[a] = 1;
+            run node(a);
+            for (b : 0 .. NODES - 1) {
+                if
+                :: a != b -> run pair(a, b)
+                :: else
+                fi
+            }
+        }
+    }
+}
