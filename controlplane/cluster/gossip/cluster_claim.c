@@ -45,9 +45,6 @@ static void slot_claimed(struct cluster *c, struct claim *claim, unsigned slot)
         claim->barred = true;
         return;
     }
-    /* Only CLUSTER SETSLOT ends an import. */
-    if (cluster_slot_importing(c, slot) && !open_slots_source_claims(c, slot, claim->claimant))
-        return;
     if (owner && owner == claim->our_primary &&
         handover_defends(c, claim->claimant, claim->epoch, slot))
         return;

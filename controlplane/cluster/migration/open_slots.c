@@ -252,14 +252,6 @@ static bool same_shard(const struct cluster_node *a, const struct cluster_node *
     return a->shard_id[0] && memcmp(a->shard_id, b->shard_id, BUS_NAME_SIZE) == 0;
 }
 
-bool open_slots_source_claims(const struct cluster *c, unsigned slot,
-                              const struct cluster_node *claimant)
-{
-    const struct cluster_node *owner = cluster_slot_node(c, slot);
-    return same_shard(cluster_slot_importing(c, slot), claimant) &&
-           (!owner || same_shard(owner, claimant));
-}
-
 void open_slots_imported(struct cluster *c, unsigned slot)
 {
     if (!c->open.sources)

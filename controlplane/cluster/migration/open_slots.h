@@ -16,9 +16,6 @@ void open_slots_changed(struct cluster *c, bool opened);
 void open_slots_hold_reply(struct cluster *c, const struct cluster_admin *admin);
 /* This node has been promoted and has its primary's slots: opens those that were open there. */
 void open_slots_inherit(struct cluster *c);
-/* Returns true if a claim for a slot that is being imported comes from the source's own shard. */
-bool open_slots_source_claims(const struct cluster *c, unsigned slot,
-                              const struct cluster_node *claimant);
 /* CLUSTER SETSLOT NODE is about to end the slot's import. */
 void open_slots_imported(struct cluster *c, unsigned slot);
 /* Returns true if the claimant has replaced the source of a recent import, and has not heard of its

@@ -173,6 +173,20 @@ static void a_successor_that_missed_the_end_reopens_the_slot(void **state)
     assert_moving(SOURCE_REPLICA, TARGET);
 }
 
+/* The import stays open, because the target may already have some of the keys. */
+static void the_target_learns_that_another_node_has_got_the_slot(void **state)
+{
+    enum { OTHER = 2 };
+    open_slot(6);
+    test_net_keys(net, TARGET, 0, 1);
+    setslot(OTHER, "importing", SOURCE);
+    setslot(OTHER, "node", OTHER);
+    test_net_run(net, 2000);
+    assert_int_equal(test_net_owner(net, TARGET, 0), OTHER);
+    assert_true(shows(TARGET, "[0-<-"));
+    assert_int_equal(test_net_deleted(net), 0);
+}
+
 static void the_replica_knows_the_new_owner_when_the_source_replies(void **state)
 {
     (void)state;
@@ -204,6 +218,7 @@ int main(void)
         cmocka_unit_test_teardown(the_replica_has_the_claim_when_the_move_ends, end),
         cmocka_unit_test_teardown(a_successor_that_missed_the_end_reopens_the_slot, end),
         cmocka_unit_test_teardown(the_replica_knows_the_new_owner_when_the_source_replies, end),
+        cmocka_unit_test_teardown(the_target_learns_that_another_node_has_got_the_slot, end),
         cmocka_unit_test_teardown(the_wait_is_bounded, end),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

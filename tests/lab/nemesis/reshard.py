@@ -19,8 +19,8 @@ def assign(shards, slot, owner, primaries):
 
 
 def end_imports(shards):
-    """As in Redis, a node ignores all claims to a slot that it imports, so the nodes cannot agree until an operator
-    ends the import. A node also starts one when it restarts with keys that an interrupted move has left behind."""
+    """Only an operator ends an import. A node also starts one when it restarts with keys that an interrupted move has
+    left behind."""
     for node in shards.nodes:
         for slot in re.findall(r"\[(\d+)-<-", call(node, "CLUSTER", "NODES").decode()):
             call(node, "CLUSTER", "SETSLOT", slot, "STABLE")
