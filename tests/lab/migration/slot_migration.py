@@ -204,6 +204,9 @@ def expect_in_doubt(node):
 
 
 def source_restarts(source, target):
+    """The source's shard is a majority of the voters, because a restarted primary serves nothing without one."""
+    voters = [node.id() for node in (*source.nodes, target.primary)]
+    expect("CLUSTER VOTERS SET", source.primary.call("CLUSTER", "VOTERS", "SET", *voters), b"OK")
     with held_in_handover(source, target):
         source.primary.kill()
         source.primary.start()
@@ -288,9 +291,9 @@ def main():
         return
     under_writes(a, b)
     interrupted(a, b)
+    source_is_replaced(a, b)
+    target_is_replaced(b, a)
     source_restarts(a, b)
-    source_is_replaced(b, a)
-    target_is_replaced(a, b)
 
 
 end_with(main)
