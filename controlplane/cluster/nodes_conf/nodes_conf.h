@@ -65,17 +65,17 @@ struct nodes_conf_node {
     char ip[BUS_IP_SIZE]; /* empty: not known */
     uint16_t port, cport;
     char hostname[BUS_EXT_TEXT_MAX + 1];
-    char shard_id[BUS_NAME_SIZE + 1];      /* a replica's may be an old one: its primary's counts */
+    char shard_id[BUS_NAME_SIZE + 1]; /* a replica's may be an old one: its primary's counts */
     struct bus_announced announced;
     uint16_t plain_port, tls_port; /* the other port; `port` is then of the other kind. 0: none */
-    uint16_t flags;                        /* enum bus_node_flags: those that have a word */
+    uint16_t flags;                /* enum bus_node_flags: those that have a word */
     char primary[BUS_NAME_SIZE + 1];
     uint64_t ping_sent_ms, pong_received_ms; /* wall clock */
-    uint64_t config_epoch; /* as the line says: a replica's is its primary's, not its own */
+    uint64_t config_epoch;    /* as the line says: a replica's is its primary's, not its own */
     uint64_t open_vote_epoch; /* of a vote that may have elected it; 0: none is listed */
     bool connected;
     bool arbiter;
-    bool absent; /* it has missed a handover of slots: absent_replicas.h */
+    bool absent;                         /* it has missed a handover of slots: absent_replicas.h */
     const uint8_t *slots;                /* BUS_SLOTS_SIZE; NULL: none */
     const struct nodes_conf_move *moves; /* of ourselves; ascending slots */
     uint32_t move_count;

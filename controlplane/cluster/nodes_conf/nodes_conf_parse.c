@@ -252,9 +252,8 @@ static bool read_primary(struct reader *r, struct nodes_conf_node *n, struct sli
 /* "5" or "5-10". */
 static bool read_slots(struct reader *r, struct nodes_conf_node *n, struct slice word)
 {
-    struct slice from_word;
+    struct slice from_word = handover_field_take(&word, '-');
     uint16_t from, to;
-    (void)take_until(&word, '-', &from_word);
     if (!parse_slot(from_word, &from))
         return refuse(r, "invalid slot number");
     to = from;
@@ -345,7 +344,7 @@ static bool read_node(struct reader *r, struct slice line)
         return refuse(r, "node entry after the first vars line");
     if (conf->node_count == NODES_CONF_NODES_MAX)
         return refuse(r, "more than %d nodes", NODES_CONF_NODES_MAX);
-    if (conf->node_count == r->size) {
+    if (conf->node_count >= r->size) {
         r->size = r->size ? r->size * 2 : 8;
         conf->nodes = must_realloc(conf->nodes, r->size * sizeof(*conf->nodes));
         r->lines = must_realloc(r->lines, r->size * sizeof(*r->lines));

@@ -218,7 +218,7 @@ struct cluster {
     /* cluster_health.c */
     bool ok, health_want;
     bool confirmed; /* it has heard a majority since its start */
-    bool stalled; /* stood still for longer than the lease; not heard a majority since */
+    bool stalled;   /* stood still for longer than the lease; not heard a majority since */
     /* The end of the last stall that outlasted the lease or a step-down; 0: none did. */
     uint64_t stall_end_us;
     uint64_t first_us, minority_us, ok_not_before_us;
