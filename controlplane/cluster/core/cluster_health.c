@@ -40,7 +40,7 @@ static bool is_reached(const struct cluster *c, const struct cluster_node *n, co
     return is_unsuspected(c, n, ctx) && (!c->stalled || was_heard(c, n, ctx)) && !is_overdue(c, n);
 }
 
-/* A node that has just started suspects no voter yet, so a primary must have heard a majority. */
+/* A node that has just started suspects no voter yet, so a primary also needs their messages. */
 static bool has_majority(struct cluster *c)
 {
     c->confirmed = c->confirmed || cluster_is_quorum(c, was_heard, nullptr);

@@ -61,7 +61,7 @@ struct cluster_node {
     uint64_t current_epoch; /* the greatest that it has shown: an older header came late */
     uint64_t doubt_us;      /* since when its headers show an older epoch; 0: they do not */
     uint64_t created_us, data_received_us, fail_us;
-    uint64_t forgiven_us; /* how far this node's stalls have moved its times since it was heard */
+    uint64_t forgiven_us; /* stall time added to its timeouts since its last message */
     uint64_t died_us;     /* a link ended with its process, nothing was heard since; 0: none did */
     uint64_t evidence_us; /* when its latest PING, PONG or death occurred; a stall keeps it */
     uint64_t open_at_us;  /* not before */
@@ -217,8 +217,8 @@ struct cluster {
 
     /* cluster_health.c */
     bool ok, health_want;
-    bool confirmed; /* it has heard a majority since its start */
-    bool stalled;   /* stood still for longer than the lease; not heard a majority since */
+    bool confirmed; /* a majority has sent it messages since its start */
+    bool stalled;   /* for longer than the lease, and without messages from a majority since */
     /* The end of the last stall that outlasted the lease or a step-down; 0: none did. */
     uint64_t stall_end_us;
     uint64_t first_us, minority_us, ok_not_before_us;

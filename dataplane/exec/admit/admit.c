@@ -289,7 +289,7 @@ static enum admit_decision decide_applied(struct call *c, struct admit_refusal *
     bool is_refused = admit_only_reads(c) && admit_flags(c) & CMD_WRITE;
     if (is_refused)
         return admit_refuse(r, admit_write_refusal(c));
-    /* A restart may have put a standby's transaction behind the barrier of a slot migration. */
+    /* A standby's transaction may restart after a slot migration has sealed one of its slots. */
     bool may_be_feed = session_imports(c->session) && c->command->flags & CMD_EXEC;
     return may_be_feed && slot_seal_holds(c) ? ADMIT_HOLD : ADMIT_PASS;
 }
