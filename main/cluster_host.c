@@ -108,6 +108,13 @@ static void vouch(void *arg, bool vouched, int position_fd)
     aof_vouch(node, vouched);
 }
 
+static void copy_follow(void *arg, uint64_t label)
+{
+    struct node *node = &((struct cluster_seat *)arg)->machine->node;
+    copy_tracker_follow(&node->repl.copy, label);
+    mailbox_wake(&node->persistence->aof->orders);
+}
+
 static const char *write_obstacle(void *arg)
 {
     const struct machine *machine = ((const struct cluster_seat *)arg)->machine;
@@ -146,6 +153,8 @@ struct cluster_host cluster_host_make(struct cluster_seat *seat)
     seat->machine->node.cluster_import = control_cluster_import;
     return (struct cluster_host){.arg = seat,
                                  .shared = &seat->shared,
+                                 .copy = &seat->machine->node.repl.copy,
+                                 .copy_follow = copy_follow,
                                  .slot_key_count = slot_key_count,
                                  .key_count = key_count,
                                  .delete_slot = delete_slot,

@@ -475,8 +475,11 @@ static enum boot_load_begun data_load(struct run *run)
                                    .arg = run,
                                    .base_fd = -1};
     rdb_writer_leftovers_remove(config_get()->db_filename);
-    if (!boot_restore(config_get(), supervisor_busy))
+    enum boot_restored restored = boot_restore(config_get(), supervisor_busy);
+    if (restored == BOOT_RESTORE_FAILED)
         return BOOT_LOAD_FAILED;
+    if (restored == BOOT_RESTORED)
+        control_restores(run->control);
     aof_warn_unread(config_get());
     writable_replica_check(run);
     if (!config_get()->appendonly)

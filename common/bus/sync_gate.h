@@ -10,6 +10,10 @@
 
 #define SYNC_REPLICAS_MAX 7 /* in the in-sync set, without the primary */
 
+/* The words of sync-replication, in their order. Only YES is strict: it also refuses what could
+ * lose a write, and never resumes a shard without a proof. */
+enum sync_mode : uint8_t { SYNC_MODE_NO, SYNC_MODE_YES, SYNC_MODE_AUTO };
+
 /* What a primary refuses before it runs a command, with -NOSYNCREPLICAS or -CLUSTERDOWN. */
 enum sync_refusal {
     SYNC_REFUSAL_NONE,
@@ -24,6 +28,7 @@ enum sync_refusal {
 /* Immutable once published. All zero: the mode is off. */
 struct sync_policy {
     bool holds;     /* a primary: replies wait for the replicas and need the lease */
+    bool strict;    /* commands that could lose an acknowledged write are refused */
     bool postpones; /* the refusal should end within a second: commands wait for the next policy */
     enum sync_refusal refusal; /* applies even without `holds` */
     /* A reply that was held under another tenure is never sent: its connection is closed. Recorded

@@ -14,6 +14,7 @@
 #include "reserve.h"
 #include "retired.h"
 #include "text.h"
+#include "sync_gate.h"
 
 struct slice option_bytes_copy(struct slice from)
 {
@@ -174,7 +175,7 @@ bool config_validate(const struct config *config, char err[CONFIG_ERROR_SIZE])
         snprintf(
             err, CONFIG_ERROR_SIZE,
             "cluster-bus-port-protected-mode yes needs cluster-secret-file or tls-cluster yes");
-    else if (config->sync_replication && !config->cluster_enabled)
+    else if (config->sync_replication == SYNC_MODE_YES && !config->cluster_enabled)
         snprintf(err, CONFIG_ERROR_SIZE, "sync-replication yes needs cluster-enabled yes");
     else if (config->floating_ip_follows_primary && !config->cluster_enabled)
         snprintf(err, CONFIG_ERROR_SIZE,

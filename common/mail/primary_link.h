@@ -47,6 +47,7 @@ struct primary_link {
     void *dual_state;        /* the lcore's, between the two */
     bool file;               /* the stream is an append-only file of this node */
     bool foreign_file;       /* with file: another server has begun that AOF */
+    struct copy_cursor *cursor; /* with file: the lcore passes the annotations to it */
     bool payload; /* it is the commands of a resync by slot: only changes to keys, all of which
                      succeed */
     char replid[REPL_ID_SIZE + 1]; /* of the stream */

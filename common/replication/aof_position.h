@@ -4,12 +4,8 @@
  *
  *   0  a position that the AOF has reached on the disk; not synced, so it may be older
  *   1  the incarnation at that time
- *   2  the anchor: any position in the last incremental file
- *   3  the replication offset at the anchor
  *
- * The AOF and the replication log grow by the same bytes, so the anchor gives the offset at every
- * later position in that incremental file. Words 2 and 3 are synced, and may be missing. */
+ * Releases up to 0.6.0 have written two more words, which are ignored. */
 #pragma once
 
 #define AOF_POSITION_SIZE_BITS 40
-#define AOF_ANCHOR_WORD 2

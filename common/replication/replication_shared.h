@@ -17,6 +17,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+#include "copy_position.h"
 
 #define REPL_ID_SIZE 40
 #define REPL_ID_NONE "0000000000000000000000000000000000000000"
@@ -113,6 +114,7 @@ struct repl_shared {
     _Atomic(uint32_t) places;        /* those from here on are free; w: control */
     _Atomic(uint32_t) waiting_psync; /* RDB channels without their main channel; w: control */
     struct repl_incoming incoming;
+    struct copy_tracker copy;
     struct repl_replica replicas[REPL_REPLICAS_MAX];
     /* Where replicas have come from, the latest, hashed: protected-mode lets them come again. */
     _Atomic(uint64_t) hosts[REPL_HOSTS_MAX];

@@ -260,7 +260,14 @@ void control_loads_anew(struct control *c)
 {
     if (c->server.replication != NULL)
         repl_shell_anew(c->server.replication);
+    control_restores(c);
     control_loading(c);
+}
+
+void control_restores(struct control *c)
+{
+    if (c->server.cluster != NULL)
+        cluster_shell_restores(c->server.cluster);
 }
 
 void control_no_file(struct control *c)

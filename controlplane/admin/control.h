@@ -108,6 +108,8 @@ void control_loading(struct control *c);
 void control_no_file(struct control *c);
 /* The same while the node runs, as a primary: the log begins anew, and so does its history. */
 void control_loads_anew(struct control *c);
+/* Before loading: the operator has replaced the data with a backup. */
+void control_restores(struct control *c);
 /* What the loaded files say about the data. */
 struct control_data {
     const char *replid;    /* its replication history; "": unknown */

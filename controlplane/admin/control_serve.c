@@ -247,10 +247,10 @@ bool control_server_round(struct control_server *server, uint64_t now_us)
 static enum admin_outcome serve_load_file(struct control_server *server,
                                           struct admin_request *request)
 {
-    if (server->cluster == NULL || !cluster_sync_on(cluster_shell_state(server->cluster)))
+    if (server->cluster == NULL || !cluster_sync_is_strict(cluster_shell_state(server->cluster)))
         return server->load_file(server->end.arg, request);
     snprintf(request->error, sizeof(request->error),
-             "ERR DEBUG LOADAOF is not allowed with sync-replication");
+             "ERR DEBUG LOADAOF is not allowed with sync-replication yes");
     return ADMIN_DONE;
 }
 

@@ -167,7 +167,7 @@ static bool go_on(struct boot_aof *b)
         repl_log_settle(node->repl_log);
     }
     free(stamps.data);
-    return aof_start(node->persistence->aof, node);
+    return aof_start(node->persistence->aof, node, &b->cursor);
 }
 
 /* On the lcore. */
@@ -306,6 +306,7 @@ static void on_released(struct mail *mail, void *control)
     if (applied) {
         b->from = 0;
         b->applied += b->link.applied;
+        copy_cursor_advance(&b->cursor, b->link.applied);
         file_next(b);
     }
 }
@@ -366,7 +367,9 @@ static void file_next(struct boot_aof *b)
         fail(b, file->name, strerror(errno));
         return;
     }
+    b->cursor = (struct copy_cursor){.position = b->cursor.position};
     b->link = (struct primary_link){.file = true,
+                                    .cursor = &b->cursor,
                                     .foreign_file = b->is_foreign,
                                     .gone.run = on_gone,
                                     .released.run = on_released,
@@ -398,6 +401,7 @@ static void on_base(void *arg, const struct rdb_load_info *info)
     struct boot_aof *b = arg;
     if (!rdb_load_is_own(info))
         foreign_rules_select(b, !info->is_aof_base && b->base.size == b->base.end);
+    b->cursor.position = info->copy;
     b->base_offset = info->repl_offset > 0 ? (uint64_t)info->repl_offset : 0;
     b->only_seed =
         file_at(b, 0)->seq == 1 && b->base.size == b->base.end && aof_is_empty(aof_of(b), 1);

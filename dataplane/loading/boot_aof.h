@@ -39,6 +39,7 @@ struct boot_aof {
     uint64_t base_offset, applied; /* the base's replication offset; bytes of commands after it */
     bool only_seed;                /* the AOF is only its first base, a copy of dbfilename */
     struct aof_resume resume;
+    struct copy_cursor cursor;
     bool begun, ended, ok;
     bool stopping; /* shutting down: ignore results still in flight */
 };

@@ -110,13 +110,13 @@ static void label_make(const struct stat *backup, char label[LABEL_SIZE])
     return true;
 }
 
-bool boot_restore(const struct config *config, boot_busy_fn busy)
+enum boot_restored boot_restore(const struct config *config, boot_busy_fn busy)
 {
     char name[PATH_MAX], error[ERROR_SIZE];
     snprintf(name, sizeof(name), "%s.restore", config->db_filename);
     int fd = open(name, O_RDONLY | O_CLOEXEC);
     if (fd < 0 && (errno == ENOENT || errno == ENAMETOOLONG))
-        return true;
+        return BOOT_NO_BACKUP;
     bool restored = restore(config, name, fd, busy, error);
     if (fd >= 0)
         close(fd);
@@ -127,5 +127,5 @@ bool boot_restore(const struct config *config, boot_busy_fn busy)
         log_warning("Cannot restore the backup %s: %s. No data was deleted. Correct this, or "
                     "remove the file, and start again. Exiting.",
                     name, error);
-    return restored;
+    return restored ? BOOT_RESTORED : BOOT_RESTORE_FAILED;
 }

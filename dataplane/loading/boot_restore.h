@@ -12,5 +12,7 @@ struct config;
 /* Called repeatedly during the validation, so that the caller can extend its start timeout. */
 typedef void (*boot_busy_fn)(unsigned long now_us, const char *status);
 
-/* Returns true if there is no backup to restore or it is in place; otherwise logs the reason. */
-[[nodiscard]] bool boot_restore(const struct config *config, boot_busy_fn busy);
+enum boot_restored { BOOT_NO_BACKUP, BOOT_RESTORED, BOOT_RESTORE_FAILED };
+
+/* Logs the reason of a failure. */
+[[nodiscard]] enum boot_restored boot_restore(const struct config *config, boot_busy_fn busy);

@@ -230,10 +230,12 @@ uint64_t aof_copy(struct aof *a, uint64_t max)
             aof_note_done(a);
             continue;
         }
+        uint64_t labelled = aof_label_limit(a);
         if (part.len == 0)
             break; /* what follows is for the next file */
         uint64_t stamped = aof_timestamp_limit(a), start = a->log.offset;
-        more = log_append(a, left < stamped ? left : stamped);
+        uint64_t limit = labelled < stamped ? labelled : stamped;
+        more = log_append(a, left < limit ? left : limit);
         left -= a->log.offset - start;
     }
     atomic_store_explicit(&a->written, a->log.offset, memory_order_release);
@@ -310,7 +312,6 @@ static void *thread_main(void *arg)
         uint64_t some = aof_copy(a, stop ? UINT64_MAX : ROUND_BYTES);
         aof_sync_run(a);
         unheld_sync(a);
-        aof_anchor_write(a);
         aof_dir_follow(a);
         if (!stop)
             thread_rest(a, some);
@@ -364,7 +365,7 @@ bool aof_open(struct aof *a, const struct config *config, char error[AOF_ERROR_S
     return aof_files_open(a, AOF_TO_LOAD, error);
 }
 
-bool aof_start(struct aof *a, struct node *node)
+bool aof_start(struct aof *a, struct node *node, const struct copy_cursor *loaded)
 {
     struct repl_log *log = node->repl_log;
     uint64_t end = repl_log_end(log);
@@ -380,6 +381,8 @@ bool aof_start(struct aof *a, struct node *node)
     atomic_store_explicit(&a->loaded_position, position ? position + a->torn_bytes : 0,
                           memory_order_relaxed);
     a->stamp = (struct aof_stamp){.log = log, .restarts = repl_log_restarts(log), .end = end};
+    copy_tracker_fix(&node->repl.copy, loaded->position);
+    aof_label_begin(a, &node->repl.copy, loaded->advances);
     a->turn.state = AOF_SWITCH_ON;
     return thread_start(a);
 }

@@ -58,6 +58,13 @@ struct aof_stamp {
     int64_t written_s; /* that timestamp; 0: none */
 };
 
+/* See aof_label.c. */
+struct aof_label {
+    const struct copy_tracker *tracker;
+    uint64_t written;     /* of the file's last annotation; 0: the position does not advance */
+    uint64_t due, due_at; /* unless equal to `written`: the next label, and its offset in the log */
+};
+
 /* See aof_watch.h. The AOF thread writes all fields except `requested`. */
 struct aof_watch {
     char home[PATH_MAX]; /* where a start looks for the open directory; absolute; empty: unknown */
@@ -121,6 +128,7 @@ struct aof {
     uint64_t synced_us, told_us;
     uint64_t allocated_size; /* of the last increment, by fallocate() */
     struct aof_stamp stamp;
+    struct aof_label label;
     struct aof_syncers syncers;
     uint64_t syncing_size; /* where the newest of their syncs ends */
     uint64_t sync_took_us; /* a moving average */
@@ -150,7 +158,6 @@ struct aof {
      * order, after each sync and before `synced`. -1: none. w: the control thread, which closes it
      * only after aof_free() */
     _Atomic(int) position_fd;
-    uint64_t anchor_distance;       /* that file's anchor minus its offset; the thread's */
     struct aof_resume resume;       /* w: the control thread, before `stop`; r: the thread, after */
     _Atomic(bool) resume_forbidden; /* w: any */
 
@@ -209,8 +216,9 @@ bool aof_open(struct aof *a, const struct config *config, char error[AOF_ERROR_S
 bool aof_is_empty(const struct aof *a, size_t from);
 /* That file ends here: what stands behind is half a command. */
 [[nodiscard]] bool aof_truncate(struct aof *a, const char *name, uint64_t size);
-/* From here on what the log adds is written. In a write barrier. False: no thread, or no file. */
-bool aof_start(struct aof *a, struct node *node);
+/* From here on what the log adds is written. In a write barrier. False: no thread, or no file.
+ * loaded: at the end of the files. */
+bool aof_start(struct aof *a, struct node *node, const struct copy_cursor *loaded);
 
 /* ---- later, in a write barrier ---- */
 /* The thread has still something to do. */
@@ -235,6 +243,7 @@ struct aof_cut {
     struct chain_reader log;
     uint64_t restarts, history; /* repl_log_restarts() and aof_history() */
     uint16_t database;          /* that the stream has selected */
+    const struct copy_tracker *tracker;
 };
 /* In a write barrier: returns the end of the log, with an open reader. */
 struct aof_cut aof_cut_here(const struct node *node, uint64_t log_end);

@@ -139,27 +139,6 @@ static void position_write(struct aof *a)
         (void)!pwrite(fd, &bytes, sizeof(bytes), 0);
 }
 
-/* While the log is empty, the data is still that of the previous run, and so is the anchor. */
-static void anchor_write(struct aof *a, uint64_t offset)
-{
-    int fd = atomic_load_explicit(&a->position_fd, memory_order_acquire);
-    if (fd < 0 || !atomic_load_explicit(&a->vouched, memory_order_relaxed) || a->disjoint ||
-        !a->log.block || offset == 0)
-        return;
-    uint64_t position = aof_position_update(a);
-    const uint64_t words[2] = {htole64(position), htole64(offset)};
-    if (position != 0 && position - offset != a->anchor_distance &&
-        pwrite(fd, words, sizeof(words), AOF_ANCHOR_WORD * sizeof(*words)) == sizeof(words) &&
-        fdatasync(fd) == 0)
-        a->anchor_distance = position - offset;
-}
-
-void aof_anchor_write(struct aof *a)
-{
-    if (a->synced_size == a->fd_size)
-        anchor_write(a, a->log.offset);
-}
-
 /* ---- when to sync ---- */
 
 static void sync_end(struct aof *a, struct aof_point point, bool synced)
@@ -172,10 +151,8 @@ static void sync_end(struct aof *a, struct aof_point point, bool synced)
     a->synced_size = point.size;
     if (!synced || !aof_watch_poll(a))
         return;
-    if (!a->disjoint) {
+    if (!a->disjoint)
         position_write(a);
-        anchor_write(a, point.offset);
-    }
     atomic_store_explicit(&a->synced, point.offset, memory_order_release);
     aof_listeners_wake(a);
 }

@@ -38,8 +38,6 @@ void aof_sync_run(struct aof *a);
 uint64_t aof_sync_due_us(const struct aof *a);
 /* Sets and returns a->position, for the synced part of the last increment. */
 uint64_t aof_position_update(struct aof *a);
-/* Updates the anchor (aof_position.h) if it is outdated. The next call retries after a failure. */
-void aof_anchor_write(struct aof *a);
 
 /* ---- aof_orders.c ---- */
 /* Continues in a new incremental file, and takes the reader. disjoint: the log has restarted.
@@ -49,7 +47,17 @@ bool aof_cut_apply(struct aof *a, struct aof_cut *cut, bool disjoint);
  * and returns false. */
 bool aof_base_install(struct aof *a);
 
+/* ---- aof_label.c ---- */
+/* Call when the thread begins to append to a file. advances: as in struct copy_cursor, at its end.
+ */
+void aof_label_begin(struct aof *a, const struct copy_tracker *tracker, bool advances);
+/* Like aof_timestamp_limit(), for the annotation of a new label. */
+uint64_t aof_label_limit(struct aof *a);
+
 /* ---- aof_timestamp.c ---- */
+/* Returns a recent boundary of the log, or UINT64_MAX if the log has restarted, which has ended the
+ * bytes for this file. */
+uint64_t aof_boundary(const struct aof *a);
 /* Starts a new incremental file with a timestamp, so that redis-check-aof refuses a time before its
  * base. restarts: of the log that the file continues. */
 void aof_timestamp_begin(struct aof *a, uint64_t restarts);

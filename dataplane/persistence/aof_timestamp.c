@@ -7,8 +7,7 @@
 #include "clock.h"
 #include "repl_log.h"
 
-/* Returns UINT64_MAX if the log has restarted, which has ended the bytes for this file. */
-static uint64_t boundary_read(const struct aof *a)
+uint64_t aof_boundary(const struct aof *a)
 {
     uint64_t boundary = repl_log_boundary(a->stamp.log);
     return repl_log_restarts(a->stamp.log) == a->stamp.restarts ? boundary : UINT64_MAX;
@@ -40,7 +39,7 @@ uint64_t aof_timestamp_limit(struct aof *a)
         return UINT64_MAX;
     uint64_t at = a->log.offset;
     if (at >= a->stamp.end) {
-        uint64_t boundary = boundary_read(a);
+        uint64_t boundary = aof_boundary(a);
         if (boundary <= at || (at == a->stamp.end && !stamp_write(a)))
             return 0;
         a->stamp.end = boundary;
@@ -50,6 +49,6 @@ uint64_t aof_timestamp_limit(struct aof *a)
 
 void aof_timestamp_idle(struct aof *a)
 {
-    if (a->log.block && a->stamp.end != a->log.offset && boundary_read(a) == a->log.offset)
+    if (a->log.block && a->stamp.end != a->log.offset && aof_boundary(a) == a->log.offset)
         a->stamp.end = a->log.offset;
 }

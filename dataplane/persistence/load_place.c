@@ -52,6 +52,7 @@ static void exchange(struct placing *p)
     if (result->info.site && p->worker->node->cluster)
         site_slots_load(site, slice_str(result->info.site));
     stamp_take(site, &result->info);
+    copy_tracker_fix(&p->worker->node->repl.copy, result->info.copy);
 }
 
 static void placing_end(struct placing *p)

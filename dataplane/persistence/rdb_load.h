@@ -12,6 +12,7 @@
 #pragma once
 #include <stdatomic.h>
 #include <stdint.h>
+#include "copy_position.h"
 #include "chain_table.h"
 #include "function_header.h"
 #include "keyspace.h"
@@ -84,6 +85,7 @@ struct rdb_load_info {
     char repl_id[RDB_ID_SIZE]; /* empty: none */
     int64_t repl_offset;       /* -1: none that one could go on from */
     int64_t repl_database;     /* that its primary's stream is in; -1: none */
+    struct copy_position copy;
     char writer[32];           /* the server's version; empty: unknown */
     bool is_aof_base;          /* marked as such, which only Redis and Valkey do */
     bool is_partial;           /* it has RDB_PARTIAL_AUX */

@@ -111,6 +111,10 @@ void rdb_record_state(struct worker *w, struct rdb_writer *out, const char *repl
         rdb_record_aux(out, "repl-id", repl_id);
         aux_number(out, "repl-offset", log_end);
     }
+    char text[COPY_TEXT_SIZE];
+    struct copy_position position = copy_tracker_get(&node->repl.copy, log_end);
+    if (position.label != 0)
+        rdb_record_aux(out, COPY_POSITION_AUX, (const char *)copy_position_print(position, text).data);
     aux_number(out, "aof-base", 0);
     site_write(out, &node->persistence->site);
     slot_moves_each_import(&node->persistence->moves,

@@ -117,8 +117,8 @@ static int api_set_repl(lua_State *L)
     if (flags & ~(REPL_AOF | REPL_REPLICA))
         return raise(L, "Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or "
                         "REPL_NONE.");
-    if (!(flags & REPL_REPLICA) && gate_replicates(run->call->worker))
-        return raise(L, "redis.set_repl() must include the replicas while sync-replication is on.");
+    if (!(flags & REPL_REPLICA) && gate_is_strict(run->call->worker))
+        return raise(L, "redis.set_repl() must include the replicas with sync-replication yes.");
     bool file = run->call->worker->config->appendonly;
     run->muted = !(flags & (file ? REPL_AOF | REPL_REPLICA : REPL_REPLICA));
     if (run->muted)

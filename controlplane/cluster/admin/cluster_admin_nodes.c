@@ -174,6 +174,8 @@ void admin_replicate(struct cluster *c, const struct cluster_admin *admin)
     if (c->self->primary != n || c->replication.stuck) {
         c->follow_by_command = true;
         c->following_id[0] = 0; /* the order goes out, also when it is the same primary */
+        if (!node_in_shard(n, c->self->shard_id))
+            sync_on_move(c);
         handover_shard_leave(c, n);
         cluster_self_follow(c, n);
     }

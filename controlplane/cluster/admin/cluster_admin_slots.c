@@ -5,10 +5,11 @@
 #include "slot_jobs.h"
 #include "sync_ownership.h"
 #include "sync_slots.h"
+#include "sync_transfer.h"
 
-#define SYNCHRONOUS                                                                               \
-    "belongs to a shard with synchronous replication: move it with CLUSTER MIGRATESLOTS, or set " \
-    "sync-replication no. If the shard is lost, use CLUSTER SYNC ACCEPT-LOSS"
+#define SYNCHRONOUS                                                                            \
+    "belongs to a shard with sync-replication yes: move it with CLUSTER MIGRATESLOTS, or set " \
+    "sync-replication auto. If the shard is lost, use CLUSTER SYNC ACCEPT-LOSS"
 
 /* Returns false after an error reply. n: the next owner, or NULL. */
 static bool may_assign(struct cluster *c, const struct cluster_admin *admin, unsigned slot,
@@ -87,9 +88,10 @@ static bool slots_parse(struct cluster *c, const struct cluster_admin *admin, bo
 
 static void slots_assign(struct cluster *c, const uint8_t *set, struct cluster_node *n)
 {
-    for (unsigned slot = 0; slot < SLOTS; slot++)
-        if (bus_slot_get(set, slot))
-            cluster_slot_set(c, slot, n);
+    SLOTS_EACH (slot, set) {
+        sync_transfer_command(c, slot, n);
+        cluster_slot_set(c, slot, n);
+    }
 }
 
 void admin_addslots(struct cluster *c, const struct cluster_admin *admin)
@@ -107,6 +109,11 @@ void admin_addslots(struct cluster *c, const struct cluster_admin *admin)
     if (!slots_parse(c, admin, false, set))
         return;
     slots_assign(c, set, c->self);
+    /* A node that has missed CLUSTER FORGET may bring the former owner's claim back. */
+    if (c->forgotten_epoch != 0 && c->self->config_epoch <= c->forgotten_epoch) {
+        c->self->config_epoch = c->current_epoch = cluster_epoch_max(c) + 1;
+        cluster_self_changed(c);
+    }
     cluster_admin_ok_settled(c, admin);
     sync_ownership_hold_reply(c, admin);
 }
@@ -118,6 +125,7 @@ void admin_delslots(struct cluster *c, const struct cluster_admin *admin)
         return;
     slots_assign(c, set, NULL);
     cluster_admin_ok_settled(c, admin);
+    sync_ownership_hold_reply(c, admin);
 }
 
 void admin_flushslots(struct cluster *c, const struct cluster_admin *admin)
@@ -129,8 +137,11 @@ void admin_flushslots(struct cluster *c, const struct cluster_admin *admin)
     for (unsigned slot = 0; slot < SLOTS; slot++)
         if (cluster_slot_node(c, slot) == c->self && !may_assign(c, admin, slot, NULL))
             return;
-    cluster_slots_take_all(c, c->self, NULL);
+    uint8_t set[BUS_SLOTS_SIZE];
+    cluster_slots_of(c, c->self, set);
+    slots_assign(c, set, NULL);
     cluster_admin_ok_settled(c, admin);
+    sync_ownership_hold_reply(c, admin);
 }
 
 /* ---- SETSLOT ---- */
@@ -219,8 +230,10 @@ static bool setslot_assign(struct cluster *c, const struct cluster_admin *admin,
     bool imported = n == self && cluster_slot_importing(c, slot);
     if (imported)
         open_slots_imported(c, slot);
+    sync_transfer_command(c, slot, n);
     cluster_slot_set(c, slot, n);
-    if (ours && n != self && self->slot_count == 0 && c->config.allow_replica_migration) {
+    if (ours && n != self && self->slot_count == 0 && c->config.allow_replica_migration &&
+        !sync_ownership_postpones(c, n)) {
         cluster_log(c, LOG_LEVEL_WARNING,
                     "Configuration change detected. Reconfiguring myself as a replica of %s",
                     n->id);

@@ -20,6 +20,9 @@ static const char *const state_names[] = {
     [SYNC_STATE_OUT_OF_SYNC] = "out-of-sync",
 };
 
+static const char *const mode_names[] = {
+    [SYNC_MODE_NO] = "no", [SYNC_MODE_YES] = "yes", [SYNC_MODE_AUTO] = "auto"};
+
 /* ---- status ---- */
 
 /* Returns the status with a record that is never NULL, and is empty if the mode is off. */
@@ -32,7 +35,18 @@ static struct sync_status status_get(const struct cluster *c)
         status.record = &none;
     if (status.on && c->config.sync_conflict)
         status.reason = c->config.sync_conflict;
+    if (status.mode == SYNC_MODE_AUTO && status.obstacle)
+        status.reason = status.obstacle;
+    /* An asynchronous shard uses its record only for elections. */
+    bool is_routine = status.state == SYNC_STATE_SERVING || status.state >= SYNC_STATE_IN_SYNC;
+    if (status.mode == SYNC_MODE_NO && is_routine)
+        status.state = SYNC_STATE_OFF;
     return status;
+}
+
+static bool replies_wait(const struct sync_status *status)
+{
+    return status->on && status->mode != SYNC_MODE_NO;
 }
 
 static uint32_t replica_count(const struct sync_record *record)
@@ -46,9 +60,13 @@ void cluster_print_sync_info(const struct cluster *c, struct text *text)
     const struct sync_record *record = status.record;
     text_try_printf(text,
                     "sync_replication_enabled:%d\r\n"
+                    "sync_replication_mode:%s\r\n"
+                    "sync_replication_unavailable:%d\r\n"
                     "sync_replication_state:%s\r\n"
                     "sync_replication_reason:%.400s\r\n",
-                    status.on, state_names[status.state], status.reason);
+                    replies_wait(&status), mode_names[status.mode],
+                    status.mode == SYNC_MODE_AUTO && status.obstacle, state_names[status.state],
+                    status.reason);
     text_try_printf(text,
                     "sync_replication_stopped:%d\r\n"
                     "sync_replication_rejects_writes:%d\r\n"
@@ -73,10 +91,11 @@ void cluster_print_sync_info(const struct cluster *c, struct text *text)
                     "sync_terms_lost:%" PRIu64 "\r\n"
                     "sync_replicas_joined:%" PRIu64 "\r\n"
                     "sync_replicas_removed:%" PRIu64 "\r\n"
-                    "sync_losses_accepted:%" PRIu64 "\r\n",
+                    "sync_losses_accepted:%" PRIu64 "\r\n"
+                    "sync_resumes:%" PRIu64 "\r\n",
                     status.counts.terms_won, status.counts.terms_lost,
                     status.counts.replicas_joined, status.counts.replicas_removed,
-                    status.counts.losses_accepted);
+                    status.counts.losses_accepted, status.counts.resumes);
 }
 
 static void number_field(struct cluster_reply *r, const char *name, uint64_t value)
@@ -98,8 +117,8 @@ static void status_reply(struct cluster *c, const struct cluster_admin *admin)
     struct cluster_reply r = {.resp3 = admin->resp3};
     char incarnation[24];
     snprintf(incarnation, sizeof(incarnation), "%" PRIu64, status.incarnation);
-    cluster_reply_map(&r, 11);
-    number_field(&r, "enabled", status.on);
+    cluster_reply_map(&r, 12);
+    number_field(&r, "enabled", replies_wait(&status));
     text_field(&r, "state", state_names[status.state]);
     text_field(&r, "reason", status.reason);
     number_field(&r, "term", record->term.number);
@@ -116,6 +135,7 @@ static void status_reply(struct cluster *c, const struct cluster_admin *admin)
     for (uint32_t i = 0; i < record->witnesses.count; i++)
         cluster_reply_word(&r, record->witnesses.ids[i]);
     text_field(&r, "incarnation", incarnation);
+    text_field(&r, "mode", mode_names[status.mode]);
     cluster_reply_send(c, admin, &r);
 }
 
@@ -141,13 +161,15 @@ void admin_sync(struct cluster *c, const struct cluster_admin *admin)
 
 /* ---- refusals ---- */
 
-/* Returns the record of a shard if the mode is on in it and it has slots, otherwise NULL. */
+/* Returns the record of a shard if it has sync-replication yes and slots, otherwise NULL. */
 static const struct sync_record *record_in_force(const struct cluster *c, const char *shard_id)
 {
     const struct sync_record *record = shard_id[0] ? cluster_sync_record(c, shard_id) : NULL;
+    if (!sync_record_is_strict(record))
+        return NULL;
     if (sync_record_has_slots(record))
         return record;
-    for (uint32_t i = 0; record && record->on && i < c->node_count; i++)
+    for (uint32_t i = 0; i < c->node_count; i++)
         if (c->nodes[i]->slot_count > 0 && strcmp(c->nodes[i]->shard_id, shard_id) == 0)
             return record;
     return NULL;
@@ -197,8 +219,8 @@ bool admin_sync_refuses_close(struct cluster *c, const struct cluster_admin *adm
         return false;
     cluster_admin_error(
         c, admin,
-        "With synchronous replication, closing the move of slot %u could hide answered writes. Set "
-        "sync-replication no on both primaries, and finish the move",
+        "With sync-replication yes, closing the move of slot %u could hide answered writes. Set "
+        "sync-replication auto on both primaries, and finish the move",
         slot);
     return true;
 }
@@ -230,7 +252,7 @@ bool admin_sync_refuses_forget(struct cluster *c, const struct cluster_admin *ad
                             n->id, n->id);
     else if (sync_ownership_needs_node(c, n))
         cluster_admin_error(c, admin,
-                            "Node %s has the slots of a shard with synchronous replication. Fail "
+                            "Node %s has the slots of a shard with sync-replication yes. Fail "
                             "over first",
                             n->id);
     else

@@ -84,7 +84,7 @@ static bool change_check(struct cluster *c, const struct cluster_admin *admin,
                       lagging->shard);
     if (wanted->count == 0 && cluster_size(c) < SYNC_VOTERS_LEAST && sync_is_used(c))
         return REFUSE("Synchronous replication needs explicit voters while fewer than %d primaries "
-                      "have slots. Set sync-replication no first",
+                      "have slots. Set sync-replication auto first",
                       SYNC_VOTERS_LEAST);
     return true;
 }

@@ -5,14 +5,12 @@
 #include "sync.h"
 #include "sync_ownership.h"
 
-#define ACCEPT_LOSS_US (30 * SECOND)
 #define ORPHANED_VALID_US (3 * SECOND)
 #define NO_DATA "This node is loading its data, or cannot be in an in-sync set"
 
 static void term_force(struct cluster *c)
 {
-    sync_term_end(c, 0);
-    c->sync.accept_loss_until_us = c->now_us + ACCEPT_LOSS_US;
+    sync_term_force(c, c->now_us + SYNC_ACCEPT_LOSS_US);
     c->sync.counts.losses_accepted++;
 }
 

@@ -82,9 +82,15 @@ void cluster_message_send(struct cluster *c, const struct cluster_node *to,
                           enum cluster_message type, struct slice payload)
 {
     const struct cluster_link *link = cluster_link_to(to);
-    if (!link || to->handover.unable)
+    bool detours = cluster_detour_carries(type) && cluster_detour_is_needed(c, to);
+    if ((!link && !detours) || to->handover.unable)
         return;
-    cluster_send_take(c, link->id, cluster_build_module(c, type, payload));
+    struct cluster_frame *frame = cluster_build_module(c, type, payload);
+    if (link)
+        cluster_send(c, link->id, frame);
+    if (detours)
+        cluster_detour_send(c, to, frame, 0);
+    cluster_frame_put(frame);
 }
 
 void cluster_held_release(struct cluster *c)

@@ -298,3 +298,13 @@ void admin_ok_seen(struct cluster *c, const struct cluster_admin *admin);
 /* The same, once the disk has what is decided of ourselves: what is of others, it has later. */
 void admin_ok_ours(struct cluster *c, const struct cluster_admin *admin);
 void admin_syntax_error(struct cluster *c, const struct cluster_admin *admin);
+
+/* ---- cluster_detour.c ---- */
+/* Returns true if messages of this type may be relayed. */
+bool cluster_detour_carries(unsigned type);
+/* Returns true if n is this node's primary or replica, and their link has become silent. */
+bool cluster_detour_is_needed(const struct cluster *c, const struct cluster_node *n);
+/* Sends a copy of the frame through a third node, once the ticket is durable. */
+void cluster_detour_send(struct cluster *c, const struct cluster_node *to,
+                         const struct cluster_frame *frame, uint64_t ticket);
+cluster_message_handler cluster_detour_forward;

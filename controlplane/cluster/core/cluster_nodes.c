@@ -151,6 +151,8 @@ void cluster_node_remove(struct cluster *c, struct cluster_node *n)
     CHECK(n != c->self);
     if (!node_has(n, BUS_NODE_HANDSHAKE))
         c->up->node_gone(c, n);
+    if (n->slot_count > 0 && n->config_epoch > c->forgotten_epoch)
+        c->forgotten_epoch = n->config_epoch;
     cluster_link_close_all(c, n);
     cluster_slots_take_all(c, n, NULL);
     cluster_slots_close_moves(c, n);

@@ -71,6 +71,7 @@ static void lead_report(const struct cluster *c, struct readiness *r)
     enum lead_verdict verdict = lead_verdict(c, LEAD_BY_ELECTION);
     enum ban ban = c->self->primary && !cluster_sync_on(c) ? ban_find(c) : BAN_NONE;
     bool absent = ban == BAN_ABSENT;
+    bool is_outsider = lead_verdict(c, LEAD_BY_TAKEOVER) == LEAD_OUTSIDER;
     r->lead_obstacle = lead_verdict_text(verdict);
     if (!r->lead_obstacle && c->self->primary)
         r->lead_obstacle = absent ? "this replica has missed a slot migration of its shard"
@@ -79,7 +80,11 @@ static void lead_report(const struct cluster *c, struct readiness *r)
         r->lead_obstacle = "the voters prefer another replica, because this one reports no data";
     if (verdict == LEAD_EMPTY)
         r->lead_override = "CONFIG SET empty-primary-restart serve";
-    else if (lead_verdict(c, LEAD_BY_TAKEOVER) != LEAD_ALLOWED)
+    else if (is_outsider && c->self->primary && !cluster_sync_is_strict(c))
+        r->lead_override = lead_verdict_by_data(c, LEAD_BY_FORCE) == LEAD_ALLOWED
+                               ? "CLUSTER FAILOVER FORCE"
+                               : "CLUSTER FAILOVER TAKEOVER";
+    else if (is_outsider)
         r->lead_override = "CLUSTER SYNC ACCEPT-LOSS";
     else if (lead_verdict(c, LEAD_BY_FORCE) != LEAD_ALLOWED || absent)
         r->lead_override = "CLUSTER FAILOVER TAKEOVER";
@@ -91,7 +96,7 @@ static void lead_report(const struct cluster *c, struct readiness *r)
 static void write_report(const struct cluster *c, struct readiness *r)
 {
     const struct sync_record *record = sync_own_record(c);
-    uint32_t in_sync = c->config.sync_replication ? c->config.min_sync_replicas
+    uint32_t in_sync = c->config.sync_replication == SYNC_MODE_YES ? c->config.min_sync_replicas
                        : record                   ? record->minimum
                                                   : 0;
     uint32_t online = c->config.min_replicas_to_write;

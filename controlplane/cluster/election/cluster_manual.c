@@ -122,6 +122,8 @@ static const char *failover_obstacle(const struct cluster *c, enum lead_way mode
     if (!primary)
         return "I'm a replica but my master is unknown to me";
     enum lead_verdict verdict = lead_verdict(c, mode);
+    if (verdict == LEAD_OUTSIDER && !cluster_sync_is_strict(c))
+        verdict = lead_verdict_by_data(c, mode);
     if (verdict == LEAD_OUTSIDER)
         return "This replica is not in the in-sync set, so it may lack acknowledged writes. If no "
                "member has its data any more, use CLUSTER SYNC ACCEPT-LOSS";
@@ -137,6 +139,7 @@ static void takeover(struct cluster *c)
     cluster_log(c, LOG_LEVEL_WARNING, "Taking over the master (user request).");
     c->current_epoch = cluster_epoch_max(c) + 1;
     cluster_self_promote(c, c->current_epoch);
+    sync_on_takeover(c);
 }
 
 void election_admin_failover(struct cluster *c, const struct cluster_admin *admin)
@@ -159,7 +162,10 @@ void election_admin_failover(struct cluster *c, const struct cluster_admin *admi
     }
     if (mode == LEAD_BY_FORCE) {
         cluster_log(c, LOG_LEVEL_WARNING, "Forced failover user request accepted.");
-        manual_force(c);
+        if (lead_verdict(c, mode) == LEAD_OUTSIDER)
+            sync_failover_force(c, c->now_us + c->config.manual_timeout_ms * MS);
+        else
+            manual_force(c);
     } else {
         cluster_log(c, LOG_LEVEL_WARNING, "Manual failover user request accepted.");
         manual_begin(c, MANUAL_STOPPING);
@@ -234,7 +240,8 @@ void manual_catch_up(struct cluster *c)
     pause_request(c);
     if (e->manual != MANUAL_CATCHING || !c->replication.synced ||
         c->replication.offset != e->manual_offset ||
-        c->now_us - e->manual_paused_us > PAUSED_VALID_US)
+        c->now_us - e->manual_paused_us > PAUSED_VALID_US ||
+        (cluster_sync_on(c) && !sync_self_is_member(c))) /* the paused primary admits it */
         return;
     e->manual = MANUAL_READY;
     cluster_log(c, LOG_LEVEL_WARNING,
@@ -254,7 +261,7 @@ static bool may_succeed(const struct cluster *c, const struct cluster_node *n)
 {
     return cluster_link_to(n) &&
            !node_has(n, BUS_NODE_PFAIL | BUS_NODE_FAIL | BUS_NODE_NOFAILOVER) &&
-           (!cluster_sync_on(c) || sync_is_member(c, n));
+           (!cluster_sync_is_strict(c) || sync_is_member(c, n));
 }
 
 static bool has_answered_probe(const struct cluster *c, const struct cluster_node *n)
@@ -267,6 +274,8 @@ static bool is_better_successor(const struct cluster *c, const struct cluster_no
 {
     if (node_has_diverged(c, n) != node_has_diverged(c, best))
         return node_has_diverged(c, best);
+    if (sync_is_member(c, n) != sync_is_member(c, best))
+        return sync_is_member(c, n);
     if (has_answered_probe(c, n) != has_answered_probe(c, best))
         return has_answered_probe(c, n);
     return n->offset > best->offset;

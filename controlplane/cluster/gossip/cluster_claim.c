@@ -172,13 +172,16 @@ void cluster_epoch_collision(struct cluster *c, struct cluster_node *sender)
 
 void cluster_slots_loaded(struct cluster *c)
 {
-    /* A synchronous shard moves no slot key by key, so such keys come from an outdated file. */
-    if (!node_is_primary(c->self) || cluster_sync_on(c) || c->self->arbiter)
+    /* A strict shard moves no slot key by key, so such keys come from an outdated file. */
+    if (!node_is_primary(c->self) || sync_record_is_strict(sync_own_record(c)) || c->self->arbiter)
         return;
     for (unsigned slot = 0; slot < SLOTS; slot++) {
         struct cluster_node *owner = cluster_slot_node(c, slot);
         if (owner == c->self || cluster_slot_importing(c, slot) || handover_covers(c, slot) ||
-            sync_ownership_record(c, slot) || c->env.slot_key_count(c->env.ctx, slot) == 0)
+            c->env.slot_key_count(c->env.ctx, slot) == 0)
+            continue;
+        const struct sync_record *record = sync_ownership_record(c, slot);
+        if (sync_record_is_strict(record) || (record && (!owner || record == sync_own_record(c))))
             continue;
         if (!owner) {
             cluster_log(c, LOG_LEVEL_WARNING,

@@ -58,6 +58,7 @@ static uint8_t own_flags(const struct cluster *c)
     return (in_doubt ? NODE_RECORD_IN_DOUBT : 0) |
            (node_has(c->self, BUS_NODE_NOFAILOVER) ? NODE_RECORD_NOFAILOVER : 0) |
            (c->self->arbiter ? NODE_RECORD_ARBITER : 0) |
+           (c->config.epochs_only ? 0 : NODE_RECORD_ALL_MODES) |
            (c->records.complete && reports_suspects(c) ? NODE_RECORD_COMPLETE : 0) |
            (resigned ? NODE_RECORD_RESIGNED : 0) | (is_candidate(c) ? NODE_RECORD_CANDIDATE : 0);
 }

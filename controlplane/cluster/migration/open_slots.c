@@ -6,6 +6,7 @@
 #include "open_slots.h"
 #include "reserve.h"
 #include "slot_handover.h"
+#include "sync.h"
 
 #define RESEND_US (100 * MS)
 #define REMIND_US SECOND
@@ -265,7 +266,9 @@ bool open_slots_reclaimed(const struct cluster *c, unsigned slot,
 {
     const struct cluster_node *source = c->open.sources ? c->handles[c->open.sources[slot]] : NULL;
     bool leaving = cluster_slot_migrating(c, slot) || c->jobs.active || handover_covers(c, slot);
-    return source && source != claimant && same_shard(source, claimant) &&
+    /* The source itself may have kept the slot if this shard's witnesses have never listed it. */
+    bool is_unconfirmed = cluster_sync_on(c) && !sync_record_lists(sync_own_record(c), slot);
+    return source && (source != claimant || is_unconfirmed) && same_shard(source, claimant) &&
            !same_shard(c->self, claimant) && !leaving;
 }
 

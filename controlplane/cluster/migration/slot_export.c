@@ -5,6 +5,7 @@
 #include "slot_jobs.h"
 #include "sync_slots.h"
 #include "sync_status.h"
+#include "sync_transfer.h"
 
 #define ACK_US SECOND
 #define GRANT_US (2 * SECOND)  /* Valkey's limit */
@@ -147,7 +148,8 @@ static bool fence_stands(struct cluster *c, const struct slot_job *job)
 {
     if (handover_overlap(c, HANDOVER_COMMITTED, job->slots) || job->doubted_us != 0)
         return false;
-    return !job->fenced || slot_job_record_stands(c, job, HANDOVER_FENCED);
+    return job->fenced ? slot_job_record_stands(c, job, HANDOVER_FENCED)
+                       : sync_transfer_is_ready(c, job->slots);
 }
 
 static void fencing_advance(struct cluster *c, struct slot_job *job)

@@ -126,9 +126,9 @@ static const char *passing_obstacle(const struct cluster *c, const struct slot_j
 /* Without the fenced handover, an election in the source's shard could take the slots back. */
 static const char *mode_obstacle(const struct cluster *c, const struct slot_job *job)
 {
-    if (sync_applies(c) && !job->fenced)
-        return "The target uses synchronous replication, which needs a slotwire source. To import "
-               "the slots regardless, set sync-replication no on the target";
+    if (cluster_sync_is_strict(c) && !job->fenced)
+        return "The target has sync-replication yes, which needs a slotwire source. To import the "
+               "slots regardless, set sync-replication auto on the target";
     return sync_slots_state_obstacle(c, true);
 }
 
@@ -138,6 +138,9 @@ static void queued_advance(struct cluster *c, struct slot_job *job)
     if (!why)
         why = replicas_obstacle(c, job);
     if (!why && (why = mode_obstacle(c, job)) && job->fenced && !slot_job_expired(c, job, TERM_US))
+        return;
+    /* The slots keep their protection if the target has its first record before it takes them. */
+    if (!why && sync_is_starting(c) && !slot_job_expired(c, job, TERM_US))
         return;
     bool saving = source_owns(c, job) && handover_overlap(c, HANDOVER_FENCED, job->slots);
     if (!why && (why = passing_obstacle(c, job)) &&

@@ -48,6 +48,7 @@ static void job_log(struct cluster *c, const struct slot_job *job, enum log_leve
 
 void slot_job_enter(struct cluster *c, struct slot_job *job, enum slot_job_state state)
 {
+    c->jobs.version++;
     job->state = state;
     job->state_us = c->now_us;
     job->updated_ms = c->wall_ms;

@@ -568,11 +568,11 @@ static bool read_var(struct reader *r, struct slice name, struct slice value, st
         return read_handover(r, value);
     if (word_is(name, "missed-handover"))
         return read_absent(r, value);
-    if (word_is(name, "sync-register"))
+    if (word_is(name, "sync-register") || word_is(name, "shard-register"))
         return read_register(r, value);
-    if (word_is(name, "sync-holdings"))
+    if (word_is(name, "sync-holdings") || word_is(name, "shard-holdings"))
         return read_holdings(r, value);
-    if (word_is(name, "sync-listed"))
+    if (word_is(name, "sync-listed") || word_is(name, "shard-listed"))
         return read_listed(r, value);
     if (starts_with(name, NODES_CONF_OPEN_VOTE_VAR))
         return read_open_vote(r, name, value);

@@ -149,14 +149,16 @@ void nodes_conf_print_site(struct text *out, const struct site_record *record, c
 
 void nodes_conf_print_register(struct text *out, const struct sync_register *stored)
 {
-    text_printf(out, "vars sync-register ");
+    /* Release 0.6.0 skips the names that it does not know. */
+    const char *prefix = sync_record_is_lenient(&stored->record) ? "shard" : "sync";
+    text_printf(out, "vars %s-register ", prefix);
     sync_register_print(out, stored);
     if (stored->record.has_holdings) {
-        text_printf(out, "\nvars sync-holdings ");
+        text_printf(out, "\nvars %s-holdings ", prefix);
         sync_holdings_print(out, &stored->record);
     }
     if (stored->listed_as != 0)
-        text_printf(out, "\nvars sync-listed %llu", (unsigned long long)stored->listed_as);
+        text_printf(out, "\nvars %s-listed %llu", prefix, (unsigned long long)stored->listed_as);
     text_printf(out, "\n");
 }
 

@@ -2,6 +2,7 @@
 #include <inttypes.h>
 #include <string.h>
 #include "bus_codec.h"
+#include "check.h"
 #include "nodes_conf.h"
 #include "numbers.h"
 
@@ -21,6 +22,21 @@ int sync_record_compare(const struct sync_record *a, const struct sync_record *b
 {
     int order = sync_term_compare(&a->term, &b->term);
     return order != 0 ? order : number_compare(a->version, b->version);
+}
+
+int sync_position_compare(struct sync_position a, struct sync_position b)
+{
+    return a.term != b.term ? number_compare(a.term, b.term) : number_compare(a.offset, b.offset);
+}
+
+bool sync_record_is_strict(const struct sync_record *record)
+{
+    return record && record->on && record->mode == SYNC_MODE_YES;
+}
+
+bool sync_record_is_lenient(const struct sync_record *record)
+{
+    return record && record->on && record->mode != SYNC_MODE_YES;
 }
 
 const struct sync_member *sync_record_member(const struct sync_record *record, const char *id)
@@ -114,11 +130,28 @@ bool sync_witnesses_parse(struct slice rest, struct sync_witnesses *witnesses)
     return true;
 }
 
-static bool mode_parse(struct slice text, struct sync_record *record)
+/* By mode, and by whether the record is closing. */
+static const char *const state_words[][2] = {[SYNC_MODE_NO] = {"no", "no-closing"},
+                                             [SYNC_MODE_YES] = {"on", "closing"},
+                                             [SYNC_MODE_AUTO] = {"auto", "auto-closing"}};
+
+static bool state_parse(struct slice text, struct sync_record *record)
 {
-    record->closing = slice_equal(text, slice_str("closing"));
-    record->on = record->closing || slice_equal(text, slice_str("on"));
-    return record->on || slice_equal(text, slice_str("off"));
+    for (unsigned mode = 0; mode < count_of(state_words); mode++) {
+        record->closing = slice_equal(text, slice_str(state_words[mode][true]));
+        record->on = record->closing || slice_equal(text, slice_str(state_words[mode][false]));
+        if (record->on) {
+            record->mode = (enum sync_mode)mode;
+            return true;
+        }
+    }
+    return slice_equal(text, slice_str("off"));
+}
+
+bool sync_position_parse(struct slice text, struct sync_position *position)
+{
+    return counter_parse(handover_field_take(&text, '/'), &position->term) &&
+           parse_u64(text, &position->offset);
 }
 
 bool sync_record_parse(struct slice text, struct sync_record *record)
@@ -128,14 +161,17 @@ bool sync_record_parse(struct slice text, struct sync_record *record)
     if (!node_id_parse(handover_field_take(&text, ':'), record->shard) ||
         !sync_term_parse(handover_field_take(&text, ':'), &record->term) ||
         !counter_parse(handover_field_take(&text, ':'), &record->version) ||
-        !mode_parse(handover_field_take(&text, ':'), record) ||
+        !state_parse(handover_field_take(&text, ':'), record) ||
         !parse_u64(handover_field_take(&text, ':'), &minimum) || minimum > SYNC_REPLICAS_MAX)
         return false;
     record->minimum = (uint32_t)minimum;
-    return members_parse(handover_field_take(&text, ':'), record) &&
-           sync_witnesses_parse(handover_field_take(&text, ':'), &record->witnesses) && text.data &&
-           sync_witnesses_parse(text, &record->former) && record->term.number != 0 &&
-           record->witnesses.count > 0;
+    if (!members_parse(handover_field_take(&text, ':'), record) ||
+        !sync_witnesses_parse(handover_field_take(&text, ':'), &record->witnesses) || !text.data ||
+        !sync_witnesses_parse(handover_field_take(&text, ':'), &record->former) ||
+        record->term.number == 0 || record->witnesses.count == 0)
+        return false;
+    return sync_record_is_lenient(record) ? sync_position_parse(text, &record->departed)
+                                          : !text.data;
 }
 
 bool sync_register_parse(struct slice text, struct sync_register *stored)
@@ -178,17 +214,26 @@ void sync_witnesses_print(struct text *out, const struct sync_witnesses *witness
         text_printf(out, "%s%.40s", i > 0 ? "," : "", witnesses->ids[i]);
 }
 
+void sync_position_print(struct text *out, struct sync_position position)
+{
+    text_printf(out, "%" PRIu64 "/%" PRIu64, position.term, position.offset);
+}
+
 void sync_record_print(struct text *out, const struct sync_record *record)
 {
-    const char *mode = record->closing ? "closing" : record->on ? "on" : "off";
+    const char *state = record->on ? state_words[record->mode][record->closing] : "off";
     text_printf(out, "%.40s:", record->shard);
     sync_term_print(out, &record->term);
-    text_printf(out, ":%" PRIu64 ":%s:%" PRIu32 ":", record->version, mode, record->minimum);
+    text_printf(out, ":%" PRIu64 ":%s:%" PRIu32 ":", record->version, state, record->minimum);
     for (uint32_t i = 0; i < record->member_count; i++)
         text_printf(out, "%s%.40s/%" PRIu64, i > 0 ? "," : "", record->members[i].id,
                     record->members[i].incarnation);
     sync_witnesses_print(out, &record->witnesses);
     sync_witnesses_print(out, &record->former);
+    if (sync_record_is_lenient(record)) {
+        text_printf(out, ":");
+        sync_position_print(out, record->departed);
+    }
 }
 
 void sync_register_print(struct text *out, const struct sync_register *stored)

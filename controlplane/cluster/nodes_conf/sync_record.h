@@ -2,13 +2,15 @@
  * nodes.conf and on the bus:
  *
  *   term      NUMBER/NODE, or - for none
- *   record    SHARD:TERM:VERSION:on|closing|off:MINIMUM:MEMBERS:WITNESSES:FORMER_WITNESSES
+ *   record    SHARD:TERM:VERSION:STATE:MINIMUM:MEMBERS:WITNESSES:FORMER_WITNESSES[:DEPARTED]
+ *   state     off; on or closing for sync-replication yes; auto, auto-closing, no or no-closing
+ *   position  TERM_NUMBER/OFFSET                      DEPARTED is one, in the last four states
  *   members   NODE/INCARNATION,NODE/INCARNATION,...
  *   register  SHARD:PROMISED_TERM[:RECORD]
  *   holdings  SLOT_RANGES:PROGRESS,PROGRESS,...      one number for each member; - for no slots
  *
  * The holdings are a separate word, which earlier versions ignore. A record that such a node has
- * written or passed on lacks them.
+ * written or passed on lacks them. Release 0.6.0 must never see the last four states.
  *
  * Pure functions. The text comes from outside the process, so parsing checks all of it. Parsing
  * zeroes what is unused. IDs are NUL-terminated; an ID argument needs only its BUS_NAME_SIZE
@@ -32,6 +34,12 @@ struct sync_term {
     char node[BUS_NAME_SIZE + 1];
 };
 
+/* How far a copy of the shard's data has come. Each term begins with all acknowledged writes, so a
+ * later term is ahead whatever the offsets are. All zero: unknown. */
+struct sync_position {
+    uint64_t term, offset;
+};
+
 struct sync_member {
     char id[BUS_NAME_SIZE + 1];
     uint64_t incarnation; /* not 0 */
@@ -50,6 +58,8 @@ struct sync_record {
     uint64_t version;
     bool on;
     bool closing;     /* on, but the next record is off */
+    enum sync_mode mode;
+    struct sync_position departed; /* of the primary when it last removed a member */
     uint32_t minimum; /* min-sync-replicas, at most SYNC_REPLICAS_MAX */
     uint32_t member_count;
     struct sync_member members[SYNC_MEMBERS_MAX]; /* with the primary; each ID once */
@@ -72,6 +82,7 @@ struct sync_register {
 /* These return a negative number, 0 or a positive number. Records compare by term, then version. */
 int sync_term_compare(const struct sync_term *a, const struct sync_term *b);
 int sync_record_compare(const struct sync_record *a, const struct sync_record *b);
+int sync_position_compare(struct sync_position a, struct sync_position b);
 
 /* Returns the member with this node ID, or NULL. */
 const struct sync_member *sync_record_member(const struct sync_record *record, const char *id);
@@ -80,6 +91,10 @@ bool sync_record_has(const struct sync_record *record, const char *id, uint64_t 
 /* Returns true if the record decides who owns its slots. The operator has ended the promise of a
  * closing one. record may be NULL. */
 bool sync_record_binds(const struct sync_record *record);
+/* Return true if the record is on, with sync-replication yes or with another mode. record may be
+ * NULL. */
+bool sync_record_is_strict(const struct sync_record *record);
+bool sync_record_is_lenient(const struct sync_record *record);
 /* Return true if the record binds and lists this slot, or any slot. */
 bool sync_record_lists(const struct sync_record *record, unsigned slot);
 bool sync_record_has_slots(const struct sync_record *record);
@@ -88,6 +103,7 @@ bool sync_witnesses_equal(const struct sync_witnesses *a, const struct sync_witn
 
 /* Each returns false if the text is invalid. */
 bool sync_term_parse(struct slice text, struct sync_term *term);
+bool sync_position_parse(struct slice text, struct sync_position *position);
 bool sync_record_parse(struct slice text, struct sync_record *record);
 bool sync_register_parse(struct slice text, struct sync_register *stored);
 /* Fills a list that is all zero. */
@@ -97,6 +113,7 @@ bool sync_holdings_parse(struct slice text, struct sync_record *record);
 
 /* Each appends the text, without a separator. */
 void sync_term_print(struct text *out, const struct sync_term *term);
+void sync_position_print(struct text *out, struct sync_position position);
 void sync_record_print(struct text *out, const struct sync_record *record);
 void sync_register_print(struct text *out, const struct sync_register *stored);
 void sync_holdings_print(struct text *out, const struct sync_record *record);

@@ -143,10 +143,10 @@ static void bus_network_from(const struct config *c, struct cluster_config *s)
 const char *cluster_settings_sync_conflict(const struct config *c)
 {
     if (c->maxmemory_bytes > 0 && c->maxmemory_policy != POLICY_NOEVICTION)
-        return "sync-replication needs maxmemory-policy noeviction or maxmemory 0, because "
+        return "sync-replication yes needs maxmemory-policy noeviction or maxmemory 0, because "
                "eviction deletes acknowledged writes";
     if (!c->replica_read_only)
-        return "sync-replication needs replica-read-only yes, because clients could delete a "
+        return "sync-replication yes needs replica-read-only yes, because clients could delete a "
                "replica's copy";
     return NULL;
 }
@@ -175,11 +175,13 @@ bool cluster_settings_from(const struct config *c, struct cluster_config *s, cha
     s->import_alone = c->migrate_replica_timeout_ms == 0;
     s->migration_log_max = (uint32_t)c->cluster_slot_migration_log_max_len;
     s->arbiter = c->cluster_arbiter;
-    s->sync_replication = c->sync_replication;
+    s->sync_replication = (enum sync_mode)c->sync_replication;
+    s->epochs_only = c->cluster_epochs_only;
+    s->sync_resume_timeout_s = (uint32_t)c->sync_resume_timeout_s;
     s->min_sync_replicas = (uint32_t)c->min_sync_replicas;
     s->sync_replica_timeout_ms = (uint32_t)c->sync_replica_timeout_ms;
     s->sync_conflict = cluster_settings_sync_conflict(c);
-    if (c->sync_replication && s->sync_conflict != NULL)
+    if (c->sync_replication == SYNC_MODE_YES && s->sync_conflict != NULL)
         return refuse(err, s->sync_conflict);
     if (!ports_from(c, s, err) || !names_from(c, s, err) || !announced_from(c, &s->announced, err))
         return false;

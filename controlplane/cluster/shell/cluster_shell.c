@@ -397,7 +397,8 @@ static void catch_up(struct cluster_shell *s, const struct bus_header *h, uint64
  * promise counts from the event's time, so these messages get the current time instead. */
 static bool needs_exact_time(const struct bus_message *m)
 {
-    return m->header.type == BUS_MODULE && cluster_message_is_sync(m->module.type);
+    return m->header.type == BUS_MODULE &&
+           (cluster_message_is_sync(m->module.type) || m->module.type == DETOUR_DELIVER);
 }
 
 static bool on_frame(void *arg, cluster_link_id id, struct bus_frame *frame)

@@ -24,6 +24,9 @@ struct repl_shell;
 struct cluster_host {
     void *arg;
     struct cluster_shared *shared;
+    struct copy_tracker *copy;
+    /* Calls copy_tracker_follow(), and has the AOF record the label. */
+    void (*copy_follow)(void *arg, uint64_t label);
     uint64_t (*slot_key_count)(void *arg, unsigned slot);
     uint64_t (*key_count)(void *arg);
     /* Deletes what keys it holds, soon, in pieces, on an lcore. */
@@ -83,6 +86,8 @@ void cluster_shell_config_set(struct cluster_shell *s, const struct slice *words
 void cluster_shell_round(struct cluster_shell *s, uint64_t now_us);
 /* Before the start: keys are being loaded, until cluster_shell_loaded(). */
 void cluster_shell_loading(struct cluster_shell *s);
+/* The data that is about to be loaded is the operator's choice, so replicas do not override it. */
+void cluster_shell_restores(struct cluster_shell *s);
 /* Call instead if there is no file to load, before the lcores run. */
 void cluster_shell_no_file(struct cluster_shell *s);
 /* Returns true while this primary refuses clients because its replicas may have its data. */

@@ -172,9 +172,7 @@ bool incarnation_resume(struct incarnation *inc, const struct incarnation_data *
     inc->value = value;
     inc->loaded_position = value != 0 && data->aof ? data->aof_loaded_position : 0;
     inc->graceful = data->offset >= 0;
-    inc->loaded_offset = inc->graceful
-                             ? (uint64_t)data->offset
-                             : position_file_offset(inc->position_path, data->aof_position);
+    inc->loaded_offset = inc->graceful ? (uint64_t)data->offset : data->aof_offset;
     inc->touched = value != 0 && touched;
     inc->aof_proven = stays_true;
     if (stays_true)

@@ -91,19 +91,6 @@ uint64_t position_file_read(const char *path, uint64_t incarnation, bool *touche
     return valid ? le64toh(words[0]) : 0;
 }
 
-uint64_t position_file_offset(const char *path, uint64_t position)
-{
-    uint64_t words[4];
-    struct statx file;
-    bool touched = false;
-    if (file_read(path, words, sizeof(words), &file, &touched) != (ssize_t)sizeof(words))
-        return 0;
-    uint64_t anchor = le64toh(words[AOF_ANCHOR_WORD]);
-    uint64_t offset = le64toh(words[AOF_ANCHOR_WORD + 1]) + position - anchor;
-    bool same_file = anchor >> AOF_POSITION_SIZE_BITS == position >> AOF_POSITION_SIZE_BITS;
-    return same_file && offset < INT64_MAX ? offset : 0;
-}
-
 bool position_file_write(const char *path, int *fd, uint64_t incarnation, uint64_t position)
 {
     const uint64_t words[2] = {htole64(position), htole64(incarnation)};

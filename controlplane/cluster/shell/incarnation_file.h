@@ -30,8 +30,6 @@ uint64_t incarnation_file_read(const char *path, const char *subject, bool *touc
 
 /* Returns the position, or 0 if the file has none for this incarnation. May set *touched. */
 uint64_t position_file_read(const char *path, uint64_t incarnation, bool *touched);
-/* Returns the replication offset at this position of the AOF, or 0 if it is unknown. */
-uint64_t position_file_offset(const char *path, uint64_t position);
 /* Opens the file if *fd is -1, and leaves it open. Returns false and sets errno on failure. */
 [[nodiscard]] bool position_file_write(const char *path, int *fd, uint64_t incarnation,
                                        uint64_t position);

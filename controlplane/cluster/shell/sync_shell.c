@@ -22,7 +22,10 @@ static bool aof_is_synchronous(const struct config *config)
 
 void sync_shell_settings(const struct cluster_shell *s, struct cluster_config *settings)
 {
-    settings->sync_replication &= !s->sync.inherited;
+    if (s->sync.inherited)
+        settings->sync_replication = s->sync.configured;
+    if (!cluster_sync_is_strict(s->cluster))
+        settings->sync_conflict = NULL;
     settings->sync_switch_off = s->sync.switch_off;
 }
 
@@ -51,6 +54,8 @@ void sync_shell_standing(const struct cluster_shell *s, struct cluster_replicati
     standing->disk_fails = files.aof_stalled_us > stall_limit_us(s);
     standing->loaded_progress = inc->loaded_position;
     standing->loaded_offset = inc->loaded_offset;
+    standing->copy = copy_tracker_get(s->host.copy, files.log_end);
+    standing->appointed = s->sync.appointed;
     standing->started = s->sync.started;
     standing->graceful = inc->graceful;
     standing->files_touched = inc->touched;
@@ -78,27 +83,40 @@ void sync_shell_stepped(struct cluster_shell *s)
     uint64_t until_us = cluster_sync_lease_us(s->cluster);
     if (until_us != atomic_load_explicit(published, memory_order_relaxed))
         atomic_store_explicit(published, until_us, memory_order_release);
+    uint64_t label = cluster_sync_label(s->cluster, s->sync.incarnation.value);
+    if (label != 0 && label != atomic_load_explicit(&s->host.copy->label, memory_order_relaxed)) {
+        s->host.copy_follow(s->host.arg, label);
+        s->sync.appointed = false;
+    }
 }
 
 /* ---- the incarnation ---- */
+
+static void position_forget(struct cluster_shell *s)
+{
+    copy_tracker_fix(s->host.copy, (struct copy_position){0});
+}
 
 static void incarnation_follow(struct cluster_shell *s)
 {
     struct sync_shell *y = &s->sync;
     const struct config *config = config_get();
     if (cluster_is_primary(s->cluster))
-        y->may_differ = y->resync_requested = false;
+        y->may_differ = y->is_spoilt = y->resync_requested = false;
     else if (!config->replica_read_only)
         y->may_differ = true;
-    bool eligible = cluster_settings_sync_conflict(config) == NULL;
-    if (eligible && y->may_differ && !y->resync_requested && cluster_sync_on(s->cluster) &&
+    bool strict = cluster_sync_is_strict(s->cluster);
+    bool eligible = !strict || cluster_settings_sync_conflict(config) == NULL;
+    if (strict && eligible && y->may_differ && !y->resync_requested &&
+        cluster_sync_on(s->cluster) &&
         !repl_shell_resyncs(s->replication)) {
         y->resync_requested = true;
         repl_shell_spoilt(s->replication);
     }
     if (y->incarnation.value != 0 && y->incarnation.value == cluster_sync_revoked(s->cluster))
         (void)incarnation_end(&y->incarnation);
-    bool wanted = eligible && !y->may_differ && y->started && !s->loading;
+    bool wanted = eligible && !(strict && y->may_differ) && !y->is_spoilt && y->started &&
+                  !s->loading;
     if (wanted && y->incarnation.value == 0)
         incarnation_begin(&y->incarnation);
     else if (!wanted && y->incarnation.value != 0)
@@ -134,7 +152,8 @@ static enum repl_resync on_full_resync(void *shell)
     }
     if (!incarnation_end(&y->incarnation))
         return REPL_RESYNC_DENIED;
-    y->may_differ = y->resync_requested = false;
+    y->may_differ = y->is_spoilt = y->resync_requested = false;
+    position_forget(s);
     return cluster_sync_on(s->cluster) ? REPL_RESYNC_TRUSTED : REPL_RESYNC_ALLOWED;
 }
 
@@ -148,6 +167,7 @@ static bool on_damage(void *shell)
     log_warning("This node leaves the in-sync set, because it may have applied only a part of a "
                 "command or transaction");
     (void)incarnation_end(&s->sync.incarnation);
+    position_forget(s);
     s->sync.review_us = 0;
     return true;
 }
@@ -156,13 +176,19 @@ void cluster_shell_spoilt(struct cluster_shell *s)
 {
     if (cluster_is_primary(s->cluster) || repl_shell_resyncs(s->replication))
         return;
-    s->sync.may_differ = s->sync.resync_requested = true;
+    s->sync.is_spoilt = s->sync.resync_requested = true;
     (void)incarnation_end(&s->sync.incarnation);
     cluster_shell_standing_tell(s, clock_now_us());
 }
 
+void cluster_shell_restores(struct cluster_shell *s)
+{
+    s->sync.appointed = true;
+}
+
 void sync_shell_flush(struct cluster_shell *s)
 {
+    position_forget(s);
     (void)incarnation_end(&s->sync.incarnation);
 }
 
@@ -181,13 +207,16 @@ static void resume(struct cluster_shell *s, const char *replid, int64_t offset)
                                           .aof_always = aof_is_synchronous(config),
                                           .aof_position = files.aof_position,
                                           .aof_loaded_position = files.aof_loaded_position,
+                                          .aof_offset = copy_tracker_get(s->host.copy, 0).offset,
                                           .replid = replid,
                                           .offset = offset};
     bool resumed = incarnation_resume(&s->sync.incarnation, &data);
     const char *conflict = cluster_settings_sync_conflict(config);
+    /* empty-primary-restart serve */
+    s->sync.appointed |= config->empty_primary_restart != 0 && s->host.key_count(s->host.arg) == 0;
     if (!cluster_sync_on(s->cluster))
         return;
-    if (conflict != NULL)
+    if (conflict != NULL && cluster_sync_is_strict(s->cluster))
         log_warning("This node cannot be in its shard's in-sync set: %s", conflict);
     else if (resumed)
         log_notice(
@@ -208,30 +237,38 @@ void sync_shell_loaded(struct cluster_shell *s, const char *replid, int64_t offs
 
 /* ---- the configuration ---- */
 
-static void directive_publish(bool value)
+static void directive_publish(enum sync_mode mode)
 {
-    char reason[CONFIG_ERROR_SIZE];
-    const struct slice word = slice_str(value ? "yes" : "no");
     struct config *next = config_copy(config_get());
-    CHECK(config_set(next, slice_str("sync-replication"), &word, 1, true, reason));
+    next->sync_replication = mode;
     config_publish(next);
+}
+
+static bool record_is_strict(const struct cluster_shell *s)
+{
+    return sync_record_is_strict(cluster_sync_record(s->cluster, cluster_self_shard_id(s->cluster)));
 }
 
 static void directive_follow(struct cluster_shell *s)
 {
     struct sync_shell *y = &s->sync;
-    bool on = cluster_sync_on(s->cluster), eligible = !cluster_settings_sync_conflict(config_get());
-    if (y->switch_off && (!on || !cluster_is_primary(s->cluster))) {
+    enum sync_mode configured = (enum sync_mode)config_get()->sync_replication;
+    bool strict = record_is_strict(s), eligible = !cluster_settings_sync_conflict(config_get());
+    if (y->switch_off && (!strict || !cluster_is_primary(s->cluster))) {
         y->switch_off = false;
         s->config_version = 0;
     }
-    if (on && eligible && !y->switch_off && !config_get()->sync_replication) {
+    if (strict && eligible && !y->switch_off && configured != SYNC_MODE_YES) {
         y->inherited = true;
-        directive_publish(true);
-    } else if (!on && y->inherited) {
+        y->configured = configured;
+        directive_publish(SYNC_MODE_YES);
+    } else if (!strict && y->inherited) {
         y->inherited = false;
-        directive_publish(false);
+        directive_publish(y->configured);
     }
+    if (strict != y->was_strict)
+        s->config_version = 0; /* sync_conflict depends on it */
+    y->was_strict = strict;
     cluster_shell_configure(s);
 }
 
@@ -239,11 +276,11 @@ static bool voters_suffice(const struct cluster_shell *s, char reason[CONFIG_ERR
 {
     struct sync_status status;
     cluster_sync_status(s->cluster, &status);
-    if (status.on || status.enough_voters)
+    if (record_is_strict(s) || status.enough_voters)
         return true;
     snprintf(reason, CONFIG_ERROR_SIZE,
-             "sync-replication needs at least 3 primaries with slots that support it, and they "
-             "must be a majority. This node knows %u such primaries of %u. A smaller cluster needs "
+             "sync-replication yes needs at least 3 primaries with slots that support it, and "
+             "they must be a majority. This node knows %u such primaries of %u. A smaller cluster needs "
              "CLUSTER VOTERS SET",
              status.sync_voters, status.voters);
     return false;
@@ -256,11 +293,12 @@ bool cluster_shell_allows_config(void *shell, const struct config *next,
     struct incarnation *inc = &s->sync.incarnation;
     const struct config *now = config_get();
     const char *conflict = cluster_settings_sync_conflict(next);
-    if (conflict && cluster_sync_on(s->cluster) && !cluster_settings_sync_conflict(now)) {
+    if (conflict && record_is_strict(s) && !cluster_settings_sync_conflict(now)) {
         snprintf(reason, CONFIG_ERROR_SIZE, "%s. It is still on in this shard", conflict);
         return false;
     }
-    if (next->sync_replication && !now->sync_replication && !voters_suffice(s, reason))
+    if (next->sync_replication == SYNC_MODE_YES && now->sync_replication != SYNC_MODE_YES &&
+        !voters_suffice(s, reason))
         return false;
     bool moves = strcmp(next->dir, now->dir) != 0;
     bool weakens = moves || (aof_is_synchronous(now) && !aof_is_synchronous(next));
@@ -286,11 +324,11 @@ void cluster_shell_config_set(struct cluster_shell *s, const struct slice *words
             y->inherited = false;
         if (config_option_find(words[i]) != directive)
             continue;
-        bool ends = !config_get()->sync_replication && cluster_sync_on(s->cluster);
+        bool ends = config_get()->sync_replication != SYNC_MODE_YES && record_is_strict(s);
         y->inherited = false;
         y->switch_off = ends && cluster_is_primary(s->cluster);
         if (ends && !y->switch_off)
-            log_notice("Synchronous replication stays on until it is switched off on the primary");
+            log_notice("The shard keeps sync-replication yes until that is changed on its primary");
     }
     y->review_us = 0;
     sync_shell_round(s, clock_now_us());
@@ -330,13 +368,9 @@ void sync_shell_round(struct cluster_shell *s, uint64_t now_us)
     directive_follow(s);
     proof_follow(s);
     y->view_version = s->published_version;
-    bool idle = !cluster_sync_on(s->cluster) && !config_get()->sync_replication;
-    if (idle && y->idle)
-        return;
-    y->idle = idle;
     struct sync_status status;
     cluster_sync_status(s->cluster, &status);
-    repl_shell_keep_log(s->replication, status.on);
+    repl_shell_keep_log(s->replication, record_is_strict(s));
     repl_shell_refuse_replicas(s->replication, status.state == SYNC_STATE_NOT_MEMBER);
     info_publish(s);
 }

@@ -1,7 +1,7 @@
 /* The cluster shell's part in synchronous replication: it keeps the incarnation (incarnation.h),
  * guards full resyncs and CONFIG SET, and publishes the lease and the INFO fields.
  *
- * The mode belongs to the shard's record, not to a node's configuration. While the record is on,
+ * The mode belongs to the shard's record, not to a node's configuration. While the record says yes,
  * the shell sets sync-replication in the published configuration, so that CONFIG GET shows it and
  * the rules for conflicting directives apply.
  *
@@ -15,15 +15,18 @@ struct cluster_shell;
 struct sync_shell {
     struct incarnation incarnation;
     bool started;             /* the data of the previous run has been loaded */
-    bool may_differ;          /* a replica: it needs a full resync before it gets an incarnation */
+    bool is_spoilt;           /* a replica: it needs a full resync before it gets an incarnation */
+    bool may_differ;          /* the same with sync-replication yes, because it was writable */
     bool resync_requested;    /* because of that */
     uint64_t held_until_us;   /* it does not ask for a resync again before then */
     bool resync_denied;       /* a replica: it waits to be removed from the set */
     uint64_t leaves_until_us; /* the same, before a shutdown; 0: it does not */
     bool shuts_down;          /* it joins no set, even if it becomes a replica meanwhile */
     bool inherited;           /* sync-replication yes was set by the shell, not by the operator */
+    enum sync_mode configured; /* meanwhile: the directive's own value */
     bool switch_off;
-    bool idle;             /* the mode was off at the last review */
+    bool was_strict;       /* the record, at the last review */
+    bool appointed;        /* as in struct cluster_replication */
     uint64_t review_us;    /* of the next review */
     uint64_t view_version; /* at the last review */
     char dir[PATH_MAX];    /* at startup */

@@ -155,6 +155,7 @@ struct cluster {
     cluster_link_id link_next;
     struct cluster_forgotten *forgotten;
     uint32_t forgotten_count;
+    uint64_t forgotten_epoch; /* the greatest config epoch of a forgotten owner of slots */
     uint32_t handshake_count, pfail_count;
     uint64_t merges_until_us; /* after CLUSTER MEET ... FORCE */
 

@@ -5,6 +5,7 @@
 #include <stdint.h>
 #include "bus_codec.h"
 #include "cluster_view.h"
+#include "copy_position.h"
 #include "log.h"
 #include "slice.h"
 #include "site_state.h"
@@ -62,11 +63,13 @@ struct cluster_config {
     bool import_alone;          /* migrate-replica-timeout 0: even if all replicas have failed */
     uint32_t migration_log_max; /* cluster-slot-migration-log-max-len */
     bool arbiter;
-    bool sync_replication;
+    enum sync_mode sync_replication;
     const char *sync_conflict; /* static: why this node cannot be a member; NULL: it can */
-    bool sync_switch_off;      /* by CONFIG SET: a primary stores a record that ends the mode */
+    bool sync_switch_off;      /* by CONFIG SET: a primary does not inherit sync-replication yes */
+    bool epochs_only;          /* debug-cluster-epochs-only */
     uint32_t min_sync_replicas;
-    uint32_t sync_replica_timeout_ms; /* 0: half the node timeout */
+    uint32_t sync_replica_timeout_ms; /* 0: the default of the mode */
+    uint32_t sync_resume_timeout_s;   /* 0: no limit */
     enum cluster_spread spread;
     /* cluster-bus-allow: known nodes are not heard from new addresses outside; none: anywhere. */
     struct cluster_network allow[CLUSTER_ALLOW_MAX];
@@ -176,6 +179,8 @@ struct cluster_replication {
     uint64_t progress, loaded_progress;
     /* The replication offset that corresponds to loaded_progress; 0: unknown. */
     uint64_t loaded_offset;
+    struct copy_position copy;
+    bool appointed;     /* the operator has replaced the data since this node last had a term */
     bool started;       /* the load at startup has ended */
     bool graceful;      /* the loaded AOF is unchanged since a graceful shutdown */
     bool files_touched; /* another program has changed or replaced the files of that incarnation */
@@ -325,5 +330,5 @@ enum sync_state {
 struct sync_counts {
     uint64_t terms_won, terms_lost;
     uint64_t replicas_joined, replicas_removed;
-    uint64_t losses_accepted;
+    uint64_t losses_accepted, resumes;
 };

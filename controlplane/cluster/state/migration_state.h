@@ -137,6 +137,7 @@ struct slot_jobs {
     struct slot_job *all, *active;
     uint32_t count, active_count;
     uint64_t last_id;
+    uint64_t version; /* counts the changes of their states */
     uint64_t due_us; /* of the next TICK that jobs or handovers need; 0: none */
 };
 

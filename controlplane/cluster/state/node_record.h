@@ -14,6 +14,7 @@ enum node_record_flags {
     NODE_RECORD_RESIGNED = 1 << 3,  /* a primary that asks to be replaced */
     NODE_RECORD_CANDIDATE = 1 << 4, /* a replica that is in an election, or has just won it */
     NODE_RECORD_IN_DOUBT = 1 << 5,  /* a primary with slots that may have been replaced */
+    NODE_RECORD_ALL_MODES = 1 << 6, /* it keeps shard records with any sync-replication */
 };
 
 /* Only a damaged message can raise a version this far. The node then acts as if it had no record.

@@ -46,6 +46,8 @@ struct sync_lead {
     bool established, proposing;
     bool open; /* it has begun to serve */
     uint64_t since_us;
+    uint64_t start_offset;    /* the end of the log at that time */
+    uint64_t stored_us;       /* when `stored` last changed */
     uint64_t proposal_ticket; /* the proposal is sent once this save is durable */
     uint64_t proposed_us;
     uint64_t shrunk_us; /* when a record without a former member was last stored */
@@ -56,7 +58,10 @@ struct sync_lead {
     uint64_t fence_version; /* no replica leaves the wait set before this view is settled */
     uint64_t drain_version; /* a manual failover: the view that stops reads; 0: none */
     uint64_t committed_us;  /* a manual failover: when the whole log was committed; 0: not yet */
-    uint64_t lease_send_us, reviewed_us, witnesses_due_us, progress_due_us;
+    bool has_applicant;      /* a replica outside the wait set has a mark to reach */
+    uint32_t replicas_known; /* all replicas of this node at the last LEASE */
+    uint64_t lease_sent_us, lease_send_us;
+    uint64_t reviewed_us, witnesses_due_us, progress_due_us;
 };
 
 /* What a replica has promised its primary. */
@@ -64,6 +69,8 @@ struct sync_follow {
     struct sync_term term; /* of the newest LEASE or RELEASE */
     uint64_t sequence, ticket;
     uint64_t heard_us, promised_until_us;
+    struct sync_position start; /* of the newest term whose LEASE has named it */
+    bool online;         /* the primary has been told that replication works */
     bool unlisted;       /* that LEASE proves that no record has this node */
     uint64_t yield_us;   /* when the primary last reported that it is not a member */
     uint64_t replace_us; /* when to run for election in place of such a primary; 0: not planned */
@@ -80,6 +87,38 @@ struct sync_restart {
     uint64_t loaded_offset;             /* these three as in struct cluster_replication */
     bool started, graceful;
     uint64_t query_us; /* when to query the other members' offsets again */
+};
+
+/* What sync_mode.c has found at its last review of a primary. */
+struct sync_choice {
+    bool may_open, must_close; /* a record, in the modes auto and no */
+    uint64_t review_us;        /* of the next review */
+    uint64_t few_voters_us;    /* since when too few voters exist; 0: they do not */
+};
+
+/* A node's answer to SYNC_COPY_QUERY. */
+struct sync_copy {
+    struct sync_position position;
+    uint32_t flags; /* enum sync_flag */
+    uint64_t round, answered_us;
+};
+
+/* The attempt to resume the shard under one record. */
+struct sync_resume {
+    struct sync_term term;
+    uint64_t version;
+    uint64_t round; /* 0: there is no attempt */
+    uint64_t since_us, query_us;
+    const char *obstacle; /* static; NULL: this node has the copy to resume from */
+};
+
+/* The slots of recent commands (sync_transfer.h). */
+struct sync_transfer {
+    uint8_t released[BUS_SLOTS_SIZE]; /* this shard's record must omit them */
+    uint8_t assigned[BUS_SLOTS_SIZE]; /* to this node, whose record does not list them yet */
+    uint8_t seized[BUS_SLOTS_SIZE];   /* those of them that it may take from another record */
+    uint64_t until_us;                /* 0: all are empty */
+    uint64_t send_us;
 };
 
 struct sync_ownership {
@@ -100,8 +139,15 @@ struct sync {
 
     /* From the last REPLICATION event. Unlike c->replication, they outlive a change of role. */
     uint64_t incarnation;
-    bool wants_resync;
+    bool wants_resync, appointed;
+    struct copy_position copy;
     struct sync_restart restart;
+
+    uint64_t label, label_incarnation; /* for the data of that incarnation (copy_position.h) */
+    uint64_t left_incarnation;         /* with which an operator has moved it to another shard */
+    uint64_t detour_after_us;          /* of silence on a link within the shard; 0: no detours */
+    struct sync_choice choice;
+    struct sync_resume resume;
 
     enum sync_phase phase;
     char shard[BUS_NAME_SIZE + 1]; /* the phase belongs to this shard and this incarnation */
@@ -110,6 +156,8 @@ struct sync {
     uint64_t highest_number; /* of the terms that were used or seen */
     bool first;              /* no record that is on is known to have been stored */
     bool prepared_on;        /* the newest record was on when the attempt began */
+    bool unobtrusive;        /* the primary serves as before until its first record is stored */
+    bool resumes;            /* the term is sought for a copy that is no member */
     bool new_witnesses;      /* those of lead.stored are asked, not those of the newest record */
     bool few_voters;         /* the last attempt to switch the mode on found too few */
     uint64_t round;          /* identifies the PREPARE or STORE that is in flight */
@@ -117,10 +165,12 @@ struct sync {
     uint64_t self_ticket;    /* the save that includes this node's own answer to it */
     uint64_t send_us, prepare_us, query_us, yield_send_us;
     uint64_t accept_loss_until_us;
+    uint64_t witnesses_lost_us; /* since when only the voters have a majority; 0: they do not */
 
     struct sync_lead lead;
     struct sync_follow follow;
     struct sync_ownership ownership;
+    struct sync_transfer transfer;
 
     uint64_t spread_generation, spread_us, scan_us;
     uint64_t scanned_generation; /* of the slot table */
@@ -144,8 +194,14 @@ struct sync_peer {
     uint64_t round;             /* the last one that it has granted */
     uint64_t spread_generation; /* of our record, which it has acknowledged */
     uint64_t voted_us;      /* a primary: when this node last voted, even by force, to replace it */
-    uint64_t join_us;       /* a replica: it may not join before */
-    uint64_t mark, mark_us; /* a replica: the offset that shows that it has caught up */
+    /* A replica of this node. */
+    uint64_t granted_us;    /* as in struct sync_replica, since its link is up */
+    uint64_t join_us;       /* it may not join before */
+    uint64_t penalty_us;    /* the last such delay */
+    uint64_t incarnation;   /* under which it has offered to join */
+    uint64_t mark, mark_us; /* the offset that shows that it has caught up; 0: none is awaited */
+    uint64_t caught_up_us;
+    struct sync_copy copy;
     /* A member, for sync_compare.c. */
     bool has_offset;
     uint64_t offset;

@@ -8,6 +8,7 @@
 #include "open_slots.h"
 #include "slot_handover.h"
 #include "sync.h"
+#include "sync_transfer.h"
 #include "site_spread.h"
 #include "voters_change.h"
 #include "voters_loss.h"
@@ -150,6 +151,25 @@ static void publish_take(struct cluster *c, const struct bus_message *m)
     action->deliver.channel = m->publish.channel;
     action->deliver.message = m->publish.message;
     action->deliver.sharded = m->header.type == BUS_PUBLISHSHARD;
+}
+
+static cluster_message_handler module_take;
+
+static void detour_take(struct cluster *c, struct cluster_node *relay, const struct bus_message *m)
+{
+    const struct bus_limits limits = {.frame_max = BUS_FRAME_MAX, .publish_max = BUS_FRAME_MAX};
+    struct bus_message inner;
+    enum bus_reason why;
+    bool is_valid = bus_decode(m->module.payload, &limits, &inner, &why) == BUS_OK &&
+                    inner.header.type == BUS_MODULE && inner.module.id == CLUSTER_MODULE_ID &&
+                    cluster_detour_carries(inner.module.type);
+    struct cluster_node *sender = is_valid ? cluster_member_find(c, inner.header.sender) : NULL;
+    if (!sender || sender == c->self) {
+        c->counts.frames_refused++;
+        return;
+    }
+    cluster_epoch_adopt(c, sender, &inner.header);
+    module_take(c, sender, &inner);
 }
 
 static void module_take(struct cluster *c, struct cluster_node *sender, const struct bus_message *m)

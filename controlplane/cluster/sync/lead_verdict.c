@@ -28,6 +28,12 @@ enum lead_verdict lead_verdict(const struct cluster *c, enum lead_way way)
     /* A member has every answered write, however long it has been disconnected. */
     if (cluster_sync_on(c))
         return sync_self_is_member(c) ? LEAD_ALLOWED : LEAD_OUTSIDER;
+    return lead_verdict_by_data(c, way);
+}
+
+enum lead_verdict lead_verdict_by_data(const struct cluster *c, enum lead_way way)
+{
+    bool primary = node_is_primary(c->self), automatic = way == LEAD_BY_ELECTION && !primary;
     if (primary && c->env.yields && c->env.yields(c->env.ctx))
         return LEAD_EMPTY;
     if (primary || way == LEAD_BY_TAKEOVER)

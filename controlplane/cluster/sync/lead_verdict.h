@@ -20,5 +20,7 @@ enum lead_verdict {
 
 /* For a primary, LEAD_BY_ELECTION asks whether it may serve without an operator. */
 enum lead_verdict lead_verdict(const struct cluster *c, enum lead_way way);
+/* The part of that verdict which applies without a record, or when an operator overrides it. */
+enum lead_verdict lead_verdict_by_data(const struct cluster *c, enum lead_way way);
 /* Returns a static clause, or NULL for LEAD_ALLOWED. */
 const char *lead_verdict_text(enum lead_verdict verdict);

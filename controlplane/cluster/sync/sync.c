@@ -3,6 +3,7 @@
 #include "sync_private.h"
 
 #define POSTPONE_US SECOND
+#define DETOUR_MARGIN_US (80 * MS) /* after a LEASE, or its answer, was due */
 
 static enum sync_refusal refusal_of(enum sync_state state)
 {
@@ -27,6 +28,17 @@ static bool may_be_replaced(const struct cluster *c)
     return c->assigned_count < SLOTS || (c->node_count == 1 && c->env.key_count(c->env.ctx) > 0);
 }
 
+/* A primary without replicas is spared the cost of the gate, unless the mode is strict. */
+static bool holds_replies(const struct cluster *c)
+{
+    const struct sync_lead *lead = &c->sync.lead;
+    if (c->sync.phase != SYNC_LEADING || lead->stored.mode == SYNC_MODE_NO)
+        return false;
+    if (lead->stored.mode == SYNC_MODE_YES)
+        return true;
+    return lead->established && (c->self->replica_count > 0 || lead->replica_count > 0);
+}
+
 static void policy_update(struct cluster *c, enum sync_state state)
 {
     struct sync *s = &c->sync;
@@ -36,7 +48,8 @@ static void policy_update(struct cluster *c, enum sync_state state)
     policy.refusal = refusal_of(state);
     if (state == SYNC_STATE_FEW_VOTERS && may_be_replaced(c))
         policy.refusal = SYNC_REFUSAL_NO_TERM;
-    policy.holds = s->phase == SYNC_LEADING;
+    policy.holds = holds_replies(c);
+    policy.strict = state != SYNC_STATE_OFF && cluster_sync_is_strict(c);
     for (uint32_t i = 0; policy.holds && i < s->lead.replica_count; i++) {
         const struct cluster_node *n = cluster_node_find(c, s->lead.replicas[i].id);
         /* After a power cut, a primary waits for a member that is ahead to replace it. */
@@ -59,8 +72,14 @@ static void policy_update(struct cluster *c, enum sync_state state)
 static void state_log(struct cluster *c, enum sync_state state)
 {
     const char *reason = sync_state_reason(c, state);
+    const struct sync_record *record = sync_own_record(c);
+    const char *obstacle = state == SYNC_STATE_OFF ? sync_mode_obstacle(c) : NULL;
+    bool is_routine = state == SYNC_STATE_SERVING || state >= SYNC_STATE_IN_SYNC;
+    if (is_routine && record && record->mode == SYNC_MODE_NO)
+        return;
     if (state == SYNC_STATE_OFF)
-        cluster_log(c, LOG_LEVEL_WARNING, "Synchronous replication is off");
+        cluster_log(c, LOG_LEVEL_WARNING, "Synchronous replication is off%s%s",
+                    obstacle ? ": " : "", obstacle ? obstacle : "");
     else if (state == SYNC_STATE_SERVING)
         cluster_log(c, LOG_LEVEL_NOTICE, "Synchronous replication: serving reads and writes");
     else if (state == SYNC_STATE_IN_SYNC)
@@ -78,10 +97,13 @@ void sync_advance(struct cluster *c, bool timed)
     s->due_us = 0;
     if (s->follow.promised_until_us == 0)
         s->follow.promised_until_us = c->now_us + SYNC_LEASE_LONGEST_US;
-    if (s->entry_count == 0 && !c->config.sync_replication && s->state == SYNC_STATE_OFF)
+    if (timed)
+        sync_mode_review(c);
+    if (s->entry_count == 0 && s->state == SYNC_STATE_OFF && !sync_wanted(c))
         return;
     sync_restart_check(c);
     sync_compare_advance(c);
+    sync_resume_advance(c);
     sync_outsider_advance(c);
     sync_term_advance(c);
     if (s->phase == SYNC_LEADING)
@@ -89,7 +111,9 @@ void sync_advance(struct cluster *c, bool timed)
     if (s->phase == SYNC_RESIGNED)
         sync_lease_release(c);
     s->poked = false;
+    sync_lease_request(c);
     sync_spread_advance(c);
+    sync_transfer_advance(c);
     sync_ownership_advance(c);
     enum sync_state state = sync_state_of(c);
     if (state != s->state) {
@@ -97,6 +121,7 @@ void sync_advance(struct cluster *c, bool timed)
         s->state_us = c->now_us;
         state_log(c, state);
     }
+    s->detour_after_us = cluster_sync_on(c) ? sync_lease_interval_us(c) + DETOUR_MARGIN_US : 0;
     policy_update(c, state);
 }
 
@@ -107,17 +132,20 @@ void sync_on_replication(struct cluster *c, const struct cluster_replication *re
         c->sync.follow.unlisted = false;
     sync_restart_take(c, replication);
     c->sync.wants_resync = replication->wants_resync;
+    c->sync.appointed = replication->appointed;
+    c->sync.copy = replication->copy;
 }
 
 void sync_on_role(struct cluster *c)
 {
     struct sync_follow *f = &c->sync.follow;
-    f->unlisted = false;
+    c->sync.choice = (struct sync_choice){0};
+    f->unlisted = f->online = false;
     f->heard_us = f->yield_us = f->replace_us = f->moved_us = 0;
     c->sync.ownership.heir[0] = '\0';
     if (node_is_primary(c->self))
         return;
-    c->self->sync.voted_us = 0;
+    c->self->sync.voted_us = c->sync.accept_loss_until_us = 0;
     /* An election that was abandoned must not lend its term to the next one. */
     if (c->sync.phase != SYNC_IDLE)
         sync_term_end(c, 0);
@@ -144,10 +172,12 @@ void sync_validate(const struct cluster *c)
     const struct sync_lead *lead = &s->lead;
     for (uint32_t i = 1; i < s->entry_count; i++)
         CHECK(strcmp(s->entries[i - 1]->stored.shard, s->entries[i]->stored.shard) < 0);
-    CHECK(s->policy.holds == (s->phase == SYNC_LEADING));
+    CHECK(s->policy.holds == holds_replies(c));
     if (s->phase != SYNC_LEADING)
         return;
     CHECK(node_is_primary(c->self) && (lead->established || !lead->open));
+    if (lead->stored.mode == SYNC_MODE_NO || (!lead->established && !s->policy.holds))
+        return;
     /* The replies wait for every replica that could be elected. */
     const struct sync_record *records[] = {lead->established ? &lead->stored : NULL,
                                            lead->proposing ? &lead->proposal : NULL};

@@ -20,13 +20,15 @@ enum sync_flag {
     SYNC_FIRST = 1 << 1,       /* PREPARE, STORE: the mode is being switched on */
     SYNC_ACCEPT_LOSS = 1 << 2, /* PREPARE: the candidate need not be a member */
     SYNC_ESTABLISHED = 1 << 3, /* LEASE: a record of this term is stored */
-    SYNC_ONLINE = 1 << 4,      /* LEASE_ACK: the replica applies the sender's replication stream */
+    SYNC_ONLINE = 1 << 4,      /* LEASE_ACK, SPREAD: the replica applies the primary's stream */
     SYNC_LEAVING = 1 << 5,     /* LEASE_ACK, SPREAD: the replica asks to be removed */
-    SYNC_STANDING = 1 << 6,    /* LEASE_ACK: the replica runs for election */
-    SYNC_LISTED = 1 << 7,      /* LEASE_ACK: the wait set had the replica */
+    SYNC_STANDING = 1 << 6,    /* LEASE_ACK: the replica runs for election; COPY: it could */
+    SYNC_LISTED = 1 << 7,      /* LEASE_ACK: the wait set had the replica; COPY: it is a member */
     SYNC_ORPHANED = 1 << 8,    /* SPREAD: the sender knows no working node of the shard */
     SYNC_OFFSET = 1 << 9,      /* SPREAD_ACK: the version is a member's offset, or 0 */
-    SYNC_LOADING = 1 << 10,    /* SPREAD_ACK: the sender has yet to load its files */
+    SYNC_LOADING = 1 << 10,    /* SPREAD_ACK, COPY: the sender has yet to load its files */
+    SYNC_HAS_KEYS = 1 << 11,   /* COPY */
+    SYNC_RESUMES = 1 << 12,    /* PREPARE: no member of the enclosed record has its data */
 };
 
 /* ---- sync.c: events ---- */
@@ -47,10 +49,11 @@ void sync_message_take(struct cluster *c, struct cluster_node *sender,
                        const struct bus_message *bus, sync_message_handler *handler);
 /* sync_witness_take() also answers this node's own PREPARE or STORE. */
 sync_message_handler sync_witness_take, sync_answer_take, sync_lease_take, sync_lease_ack_take,
-    sync_release_take, sync_spread_take, sync_spread_ack_take, sync_yield_take;
+    sync_release_take, sync_spread_take, sync_spread_ack_take, sync_yield_take,
+    sync_copy_query_take, sync_copy_take;
 
 /* ---- sync_status.c: queries for the rest of the state machine ---- */
-/* Returns true if the mode is on in this node's shard, or this primary is configured for it. */
+/* Returns true if this node's shard has a record, or this primary may not serve without one. */
 bool sync_applies(const struct cluster *c);
 /* Returns true if this primary has a term, has stored a record in it, and serves. */
 bool sync_leads(const struct cluster *c);
@@ -64,7 +67,22 @@ bool sync_may_be_member(const struct cluster *c, const char *shard);
 /* Returns true if this replica's primary has had a term within the last lease. */
 bool sync_primary_leads(const struct cluster *c);
 
+/* Returns true if this primary is about to switch the mode on, while it serves as before. */
+bool sync_is_starting(const struct cluster *c);
+
+/* ---- sync_mode.c ---- */
+/* Returns why this node's shard can have no record in the modes auto and no, as a static clause, or
+ * NULL. */
+const char *sync_mode_obstacle(const struct cluster *c);
+
 /* ---- sync_election.c: the link to failover ---- */
+/* The operator has forced a failover to this replica, which is no member. It takes over if it wins
+ * a term before the deadline. */
+void sync_failover_force(struct cluster *c, uint64_t until_us);
+/* This node has been promoted by CLUSTER FAILOVER TAKEOVER. */
+void sync_on_takeover(struct cluster *c);
+/* CLUSTER REPLICATE is about to move this node to another shard. */
+void sync_on_move(struct cluster *c);
 /* Returns true if this replica needs no term, or has won one. */
 bool sync_may_promote(const struct cluster *c);
 /* Returns false if this node needs a term to lead, but reaches too few of its shard's witnesses. */
@@ -98,9 +116,12 @@ bool sync_witnesses_have_majority(const struct cluster *c, const struct sync_wit
 /* Returns the record of a shard with slots whose witnesses are not the voters yet, or NULL. A shard
  * with a working node is preferred. */
 const struct sync_record *sync_witnesses_lagging(const struct cluster *c);
-/* Returns true if the mode is on in any shard with slots. */
+/* Returns true if any shard with slots has sync-replication yes. */
 bool sync_is_used(const struct cluster *c);
 #define SYNC_VOTERS_LEAST 3 /* of the implicit set */
+/* Seeks a term without being a member, and if necessary from new witnesses. */
+void sync_term_force(struct cluster *c, uint64_t until_us);
+#define SYNC_ACCEPT_LOSS_US (30 * SECOND)
 /* Ends the term or the attempt. Held replies are never sent. */
 void sync_term_end(struct cluster *c, uint64_t retry_after_us);
 /* Returns true if some node of the shard is neither suspected nor without an address. */

@@ -17,16 +17,28 @@ struct sync_message sync_answer_to(const struct sync_message *request, enum clus
     return m;
 }
 
+static bool understands(const struct cluster *c, const struct cluster_node *n,
+                        const struct sync_message *m)
+{
+    bool is_lenient =
+        sync_record_is_lenient(&m->record) || (m->type == SYNC_LEASE && !cluster_sync_is_strict(c));
+    return is_lenient ? sync_support_of(c, n) == SYNC_SUPPORTED : n->sync.able;
+}
+
 void sync_send(struct cluster *c, const struct cluster_node *to, const struct sync_message *m,
                uint64_t ticket)
 {
     const struct cluster_link *link = to->link && to->link->up ? to->link : to->inbound;
-    if (!to->sync.able || !link || !c->identity_durable)
+    bool detours = cluster_detour_carries(m->type) && cluster_detour_is_needed(c, to);
+    if (!understands(c, to, m) || (!link && !detours) || !c->identity_durable)
         return;
     struct text text = {0};
     sync_message_print(&text, m);
     struct cluster_frame *frame = cluster_build_module(c, m->type, slice_from(text.data, text.len));
-    cluster_send_durable(c, link->id, frame, ticket);
+    if (link)
+        cluster_send_durable(c, link->id, frame, ticket);
+    if (detours)
+        cluster_detour_send(c, to, frame, ticket);
     cluster_frame_put(frame);
     free(text.data);
 }
@@ -48,7 +60,8 @@ void sync_message_take(struct cluster *c, struct cluster_node *sender,
 {
     struct sync_message m;
     if (!sync_message_parse(bus->module.type, bus->module.payload, &m) ||
-        (speaks_for_term(m.type) && !sync_same_id(m.term.node, sender->id))) {
+        (speaks_for_term(m.type) && !sync_same_id(m.term.node, sender->id)) ||
+        (c->config.epochs_only && sync_record_is_lenient(&m.record))) {
         c->counts.frames_refused++;
         return;
     }

@@ -35,6 +35,40 @@ bool sync_needs_replica(const struct cluster *c)
            (sync_self_is_member(c) && record->member_count - 1 <= record->minimum);
 }
 
+void sync_failover_force(struct cluster *c, uint64_t until_us)
+{
+    cluster_alarm(c, "CLUSTER FAILOVER FORCE on a replica outside the in-sync set: acknowledged "
+                     "writes may be lost");
+    c->sync.counts.losses_accepted++;
+    sync_term_force(c, until_us);
+}
+
+/* The command must also work when most voters, and so most witnesses, are gone. */
+void sync_on_takeover(struct cluster *c)
+{
+    if (!cluster_sync_on(c) || cluster_sync_is_strict(c))
+        return;
+    c->sync.counts.losses_accepted += !sync_self_is_member(c);
+    sync_term_force(c, UINT64_MAX);
+}
+
+void sync_on_move(struct cluster *c)
+{
+    c->sync.left_incarnation = c->sync.incarnation;
+}
+
+bool sync_has_left(const struct cluster *c, const struct sync_record *record)
+{
+    return sync_record_is_lenient(record) && c->sync.left_incarnation == c->sync.incarnation &&
+           !sync_same_id(record->shard, c->self->shard_id);
+}
+
+bool sync_copy_is_unelectable(const struct cluster *c)
+{
+    enum lead_verdict verdict = lead_verdict(c, LEAD_BY_ELECTION);
+    return verdict == LEAD_FORBIDDEN || verdict == LEAD_SHUTS_DOWN || verdict == LEAD_DISK_FAILS;
+}
+
 /* A member that claims all slots has taken over, and is going to win a term. */
 bool sync_defends(struct cluster *c, const struct cluster_node *claimant, uint64_t epoch,
                   const uint8_t *slots)
@@ -63,7 +97,7 @@ void sync_yield_take(struct cluster *c, struct cluster_node *sender, const struc
     c->sync.follow.unlisted = false;
 }
 
-static bool follows_outsider(const struct cluster *c)
+bool sync_follows_outsider(const struct cluster *c)
 {
     const struct cluster_node *primary = c->self->primary;
     uint64_t yield_us = c->sync.follow.yield_us;
@@ -71,7 +105,9 @@ static bool follows_outsider(const struct cluster *c)
         (primary->slot_count == 0 && !handover_needs_primary(c)))
         return false;
     bool reset = primary->shard_id[0] && !sync_same_id(primary->shard_id, c->self->shard_id);
-    return primary->sync.unable || reset ||
+    bool is_foreign = cluster_sync_is_strict(c) ? primary->sync.unable
+                                                : sync_support_of(c, primary) == SYNC_UNSUPPORTED;
+    return is_foreign || reset ||
            (yield_us != 0 && c->now_us - yield_us < YIELD_VALID_US);
 }
 
@@ -96,7 +132,7 @@ static void replacement_advance(struct cluster *c, const struct sync_record *rec
 {
     struct sync_follow *f = &c->sync.follow;
     enum lead_verdict verdict = lead_verdict(c, LEAD_BY_ELECTION);
-    if (!follows_outsider(c) || (verdict != LEAD_ALLOWED && verdict != LEAD_DEFERS) ||
+    if (!sync_follows_outsider(c) || (verdict != LEAD_ALLOWED && verdict != LEAD_DEFERS) ||
         c->election.manual != MANUAL_NONE || sync_compare_is_behind(c)) {
         f->replace_us = 0;
         return;
@@ -149,6 +185,8 @@ static void leader_follow(struct cluster *c, const struct sync_record *record)
     cluster_log(c, LOG_LEVEL_WARNING,
                 "Reconfiguring this node as a replica of %s, which leads the in-sync set",
                 leader->id);
+    if (ours == c->self)
+        sync_transfer_bequeath(c, leader);
     cluster_self_follow(c, leader);
 }
 

@@ -5,7 +5,8 @@
 #include "sync_private.h"
 
 #define DRIFT_PART 20 /* of the length: the margin */
-#define RENEWALS 5    /* per length */
+#define RENEWALS 3    /* per length */
+#define DETOUR_INTERVAL_US (50 * MS)
 #define OPENING_INTERVAL_US (10 * MS)
 #define DRAIN_US (5 * MS) /* for the lcores to send the last held replies */
 #define RELEASE_INTERVAL_US (20 * MS)
@@ -45,6 +46,7 @@ static struct sync_message lease_of(const struct cluster *c)
     m.lease_us = sync_lease_length_us(c);
     m.flags = lead->established ? SYNC_ESTABLISHED : 0;
     m.record = lead->stored;
+    m.position = (struct sync_position){c->sync.term.number, lead->start_offset};
     for (uint32_t i = 0; i < lead->replica_count; i++)
         m.wait_set[m.wait_count++] = lead->replicas[i].incarnation;
     return m;
@@ -58,20 +60,55 @@ void sync_lease_show(struct cluster *c, const struct cluster_node *to)
     sync_send(c, to, &m, 0);
 }
 
+/* An idle shard sends little else, so a replica that has the record does not get it again. */
+static void leases_send(struct cluster *c)
+{
+    const struct sync_lead *lead = &c->sync.lead;
+    const struct sync_message whole = lease_of(c);
+    struct sync_message brief = whole;
+    brief.record.term.number = 0;
+    brief.position = (struct sync_position){0};
+    const struct cluster_node *n;
+    for (uint32_t i = 0; (n = cluster_replica_next(c, c->self, &i));) {
+        bool has_record = lead->established && n->sync.granted_us > lead->stored_us &&
+                          sync_support_of(c, n) == SYNC_SUPPORTED;
+        sync_send(c, n, has_record ? &brief : &whole, 0);
+    }
+}
+
+/* Returns when an answer of the wait set is so late that the LEASE is repeated, by a detour. */
+static uint64_t repetition_us(const struct cluster *c)
+{
+    const struct sync_lead *lead = &c->sync.lead;
+    uint64_t due_us = UINT64_MAX;
+    for (uint32_t i = 0; i < lead->replica_count; i++) {
+        const struct sync_replica *r = &lead->replicas[i];
+        if (!r->leaving && r->answered_us + c->sync.detour_after_us < due_us)
+            due_us = r->answered_us + c->sync.detour_after_us;
+    }
+    uint64_t soonest_us = lead->lease_sent_us + DETOUR_INTERVAL_US;
+    return due_us > soonest_us ? due_us : soonest_us;
+}
+
 void sync_lease_send(struct cluster *c)
 {
     struct sync_lead *lead = &c->sync.lead;
     /* A replica must save a record before it joins, and a new shard has none to send yet. */
     if (c->self->replica_count == 0 || (!lead->established && c->sync.new_witnesses))
         return;
-    if (c->now_us >= lead->lease_send_us) {
-        struct sync_message m = lease_of(c);
-        sync_send_to_replicas(c, &m);
-        bool hurries = !lead->open && c->now_us - lead->since_us < SECOND;
+    if (c->now_us >= lead->lease_send_us || c->now_us >= repetition_us(c) ||
+        c->self->replica_count != lead->replicas_known) {
+        leases_send(c);
+        bool hurries = (!lead->open && c->now_us - lead->since_us < SECOND) ||
+                       (c->election.pause_replica && !sync_is_member(c, c->election.pause_replica));
+        lead->replicas_known = c->self->replica_count;
+        lead->lease_sent_us = c->now_us;
         lead->lease_send_us =
             c->now_us + (hurries ? OPENING_INTERVAL_US : sync_lease_interval_us(c));
     }
     sync_due(c, lead->lease_send_us);
+    if (repetition_us(c) < c->now_us + CLUSTER_TICK_LONGEST_US)
+        sync_due(c, repetition_us(c));
 }
 
 static void promise_note(struct cluster *c, struct sync_replica *r, const struct sync_message *m)
@@ -104,6 +141,7 @@ void sync_lease_ack_take(struct cluster *c, struct cluster_node *sender,
     struct sync_replica *r = sync_replica_find(c, sender->id);
     if (declines)
         sender->sync.awaited = false;
+    sender->sync.granted_us = m->flags & SYNC_GRANTED ? m->sequence : 0;
     if (!r && !declines && m->flags & SYNC_GRANTED && m->flags & SYNC_ONLINE)
         r = sync_replica_admit(c, sender, m->incarnation);
     if (!r)
@@ -172,6 +210,24 @@ void sync_lease_release(struct cluster *c)
 
 /* ---- the replica ---- */
 
+static bool is_online(const struct cluster *c)
+{
+    return c->replication.link_up && c->replication.synced && !c->replication.loading;
+}
+
+void sync_lease_request(struct cluster *c)
+{
+    const struct sync_record *record = c->self->primary ? sync_own_record(c) : NULL;
+    bool was_online = c->sync.follow.online;
+    c->sync.follow.online = record && c->sync.incarnation != 0 && is_online(c);
+    if (was_online || !c->sync.follow.online)
+        return;
+    struct sync_message m = sync_message_of(c, SYNC_SPREAD);
+    m.record = *record;
+    m.flags = SYNC_ONLINE;
+    sync_send(c, c->self->primary, &m, 0);
+}
+
 static bool wait_set_has(const struct sync_message *m, uint64_t incarnation)
 {
     for (uint32_t i = 0; i < m->wait_count; i++)
@@ -213,7 +269,7 @@ static uint32_t promise_give(struct cluster *c, struct sync_entry *e, const stru
     }
     /* A replica of the wait set that the record lacks may be leaving: see removal_is_known(). */
     if (cluster_voters_explicit(c) && sync_self_is_member(c) &&
-        m->wait_count >= m->record.member_count)
+        m->wait_count >= e->stored.record.member_count)
         f->ticket = sync_entry_ticket(c, e);
     bool listed = wait_set_has(m, s->incarnation);
     f->sequence = m->sequence;
@@ -222,7 +278,12 @@ static uint32_t promise_give(struct cluster *c, struct sync_entry *e, const stru
     f->yield_us = 0;
     if (c->now_us + m->lease_us > f->promised_until_us)
         f->promised_until_us = c->now_us + m->lease_us;
-    bool online = c->replication.link_up && c->replication.synced && !c->replication.loading;
+    if (m->record.term.number != 0)
+        f->start = (struct sync_position){m->term.number, m->position.offset};
+    bool online = is_online(c);
+    if (online && m->flags & SYNC_ESTABLISHED && f->start.term == m->term.number &&
+        sync_log_end(c) >= f->start.offset)
+        sync_copy_label(c, m->term.number);
     return SYNC_GRANTED | (listed ? SYNC_LISTED : 0) | (online ? SYNC_ONLINE : 0) |
            (s->wants_resync ? SYNC_LEAVING : 0);
 }
@@ -251,7 +312,8 @@ void sync_lease_take(struct cluster *c, struct cluster_node *sender, const struc
     } else if (sync_term_compare(&m->term, sync_entry_term(e)) < 0) {
         answer.promised = *sync_entry_term(e);
         answer.record = e->stored.record;
-    } else if (e->stored.record.on) {
+    } else if (e->stored.record.on &&
+               (m->record.term.number != 0 || s->follow.start.term == m->term.number)) {
         answer.flags = promise_give(c, e, m);
         answer.version = answer.flags & SYNC_ONLINE ? sync_progress_report(c) : 0;
     }

@@ -5,20 +5,32 @@
 #include "sync_private.h"
 #include "sync_slots.h"
 
+/* With the next review and the time to store a record, replies then wait for at most 500 ms. */
+#define AUTO_TIMEOUT_US (250 * MS)
+#define STRICT_TIMEOUT_US SECOND
+/* A replica that was too slow may rejoin after a delay, which doubles while that repeats. */
 #define REJOIN_SHORTEST_US SECOND
-#define REJOIN_LONGEST_US (5 * SECOND)
-#define STALL_US (3 * CLUSTER_TICK_LONGEST_US) /* a longer gap between reviews is our own stall */
+#define REJOIN_LONGEST_US (8 * SECOND)
+#define REJOIN_FORGIVEN_US (60 * SECOND)
+#define JOINER_POLL_US (10 * MS)
+/* The rest of a longer gap between reviews is our own stall. */
+#define REVIEW_GAP_US (CLUSTER_TICK_LONGEST_US + 20 * MS)
 
-static uint64_t replica_timeout_us(const struct cluster *c)
+uint64_t sync_replica_timeout_us(const struct cluster *c)
 {
+    enum sync_mode mode = c->sync.lead.stored.mode;
+    if (mode == SYNC_MODE_NO)
+        return cluster_timeout_us(c);
     uint64_t us = c->config.sync_replica_timeout_ms * MS, longest_us = cluster_timeout_us(c) / 2;
-    return us != 0 && us < longest_us ? us : longest_us;
+    if (us == 0)
+        us = mode == SYNC_MODE_YES ? STRICT_TIMEOUT_US : AUTO_TIMEOUT_US;
+    return us < longest_us ? us : longest_us;
 }
 
 uint32_t sync_minimum(const struct cluster *c)
 {
     uint32_t stored = c->sync.lead.stored.minimum, wanted = c->config.min_sync_replicas;
-    return c->config.sync_replication && wanted > stored ? wanted : stored;
+    return c->config.sync_replication == SYNC_MODE_YES && wanted > stored ? wanted : stored;
 }
 
 struct sync_replica *sync_replica_find(struct cluster *c, const char *id)
@@ -50,30 +62,67 @@ uint32_t sync_replicas_stored(const struct cluster *c)
     return count;
 }
 
-/* Writes wait for a replica from its admission on. So it must first show that it lags by less than
- * half the timeout: it has to reach an end of the log that is no older than that. */
-static bool has_caught_up(struct cluster *c, struct cluster_node *n)
+static bool has_acknowledged(const struct cluster *c, uint64_t incarnation, uint64_t *offset)
 {
-    struct sync_peer *peer = &n->sync;
-    uint64_t end = sync_log_end(c);
-    uint64_t patience_us = replica_timeout_us(c) / 2 + sync_lease_interval_us(c);
-    bool recent = peer->mark_us != 0 && c->now_us - peer->mark_us <= patience_us;
-    if (n->offset >= end || (recent && n->offset >= peer->mark))
-        return true;
-    if (!recent) {
-        peer->mark = end;
+    return c->env.sync_acknowledged && c->env.sync_acknowledged(c->env.ctx, incarnation, offset);
+}
+
+/* Writes wait for a replica from its admission on. So it must first show that it lags by less than
+ * half the timeout: it has to reach the end of the log within that time. */
+static void applicant_review(struct cluster *c, struct sync_peer *peer)
+{
+    uint64_t offset;
+    if (peer->mark_us == 0)
+        return;
+    if (c->now_us - peer->mark_us > sync_replica_timeout_us(c) / 2) {
+        peer->mark_us = 0;
+    } else if (has_acknowledged(c, peer->incarnation, &offset) && offset >= peer->mark) {
+        peer->mark_us = c->sync.lead.lease_send_us = 0;
+        peer->caught_up_us = c->now_us;
+    }
+    c->sync.lead.has_applicant |= peer->mark_us != 0;
+}
+
+static bool has_caught_up(struct cluster *c, struct sync_peer *peer, uint64_t incarnation)
+{
+    if (peer->incarnation != incarnation)
+        peer->caught_up_us = peer->mark_us = peer->join_us = peer->penalty_us = 0;
+    peer->incarnation = incarnation;
+    if (c->now_us < peer->join_us)
+        return false;
+    if (peer->mark_us == 0) {
+        peer->mark = sync_log_end(c);
         peer->mark_us = c->now_us;
     }
-    return false;
+    applicant_review(c, peer);
+    return peer->caught_up_us != 0 && c->now_us - peer->caught_up_us < sync_lease_length_us(c);
+}
+
+/* A suspected replica may still answer through a detour, and otherwise times out. */
+static bool has_failed(const struct cluster_node *n)
+{
+    return node_has(n, BUS_NODE_FAIL | BUS_NODE_NOADDR) || n->died_us != 0;
+}
+
+/* Waiting for a replica that cannot be elected would protect no write. */
+static bool is_useless(const struct cluster *c, const struct cluster_node *n)
+{
+    return node_has(n, BUS_NODE_NOFAILOVER) && !cluster_sync_is_strict(c) &&
+           n != c->election.pause_replica;
 }
 
 struct sync_replica *sync_replica_admit(struct cluster *c, struct cluster_node *n,
                                         uint64_t incarnation)
 {
     struct sync_lead *lead = &c->sync.lead;
-    if (lead->replica_count == SYNC_REPLICAS_MAX || n->primary != c->self || !sync_node_works(n) ||
-        c->now_us < n->sync.join_us || (lead->open && !has_caught_up(c, n)))
+    if (lead->replica_count == SYNC_REPLICAS_MAX || n->primary != c->self || has_failed(n) ||
+        is_useless(c, n))
         return NULL;
+    /* No write can be delayed before the primary serves, or during a manual failover. */
+    bool is_harmless = !lead->open || n == c->election.pause_replica;
+    if (!has_caught_up(c, &n->sync, incarnation) && !is_harmless)
+        return NULL;
+    n->sync.mark_us = n->sync.caught_up_us = 0;
     struct sync_replica *r = &lead->replicas[lead->replica_count++];
     *r = (struct sync_replica){
         .incarnation = incarnation, .admitted_us = c->now_us, .view_version = c->view_version + 1};
@@ -102,7 +151,7 @@ void sync_replica_leave(struct cluster *c, struct sync_replica *r, const char *r
 static void progress_note(struct cluster *c, struct sync_replica *r)
 {
     uint64_t offset;
-    if (c->env.sync_acknowledged && c->env.sync_acknowledged(c->env.ctx, r->incarnation, &offset)) {
+    if (has_acknowledged(c, r->incarnation, &offset)) {
         r->acknowledges = true;
         r->acknowledged = offset > r->acknowledged ? offset : r->acknowledged;
     }
@@ -119,18 +168,36 @@ static void progress_note(struct cluster *c, struct sync_replica *r)
     r->mark_us = c->now_us;
 }
 
+static uint64_t lease_deadline_us(const struct cluster *c, const struct sync_replica *r)
+{
+    return r->answered_us + sync_replica_timeout_us(c) + sync_lease_interval_us(c);
+}
+
+static uint64_t mark_deadline_us(const struct cluster *c, const struct sync_replica *r)
+{
+    return r->mark_us != 0 ? r->mark_us + sync_replica_timeout_us(c) : UINT64_MAX;
+}
+
 /* Returns why the replica is too slow to stay, or NULL. */
 static const char *slowness(const struct cluster *c, const struct sync_replica *r)
 {
-    uint64_t timeout_us = replica_timeout_us(c);
     /* A candidate promises nothing, and can be elected only after its last promise has run out. */
     if (r->standing_us != 0 && c->now_us - r->standing_us < sync_lease_length_us(c) + SYNC_DEFER_US)
         return NULL;
-    if (c->now_us - r->answered_us > timeout_us + sync_lease_interval_us(c))
+    if (c->now_us >= lease_deadline_us(c, r))
         return "it has not renewed the lease within sync-replica-timeout";
-    if (r->mark_us != 0 && c->now_us - r->mark_us > timeout_us)
+    if (c->now_us >= mark_deadline_us(c, r))
         return "it has not acknowledged writes within sync-replica-timeout";
     return NULL;
+}
+
+static void rejoin_delay(struct cluster *c, struct sync_peer *peer)
+{
+    bool repeats = peer->penalty_us != 0 && c->now_us < peer->join_us + REJOIN_FORGIVEN_US;
+    peer->penalty_us = repeats ? 2 * peer->penalty_us : REJOIN_SHORTEST_US;
+    if (peer->penalty_us > REJOIN_LONGEST_US)
+        peer->penalty_us = REJOIN_LONGEST_US;
+    peer->join_us = c->now_us + peer->penalty_us;
 }
 
 static void replica_review(struct cluster *c, struct sync_replica *r)
@@ -140,14 +207,31 @@ static void replica_review(struct cluster *c, struct sync_replica *r)
     const char *slow = slowness(c, r);
     if (!n || n->primary != c->self) {
         sync_replica_leave(c, r, "it is no longer a replica of this node");
-    } else if (!sync_node_works(n)) {
+    } else if (has_failed(n)) {
         sync_replica_leave(c, r, "it has failed");
+    } else if (is_useless(c, n)) {
+        sync_replica_leave(c, r, "it cannot be elected");
     } else if (slow) {
-        uint64_t delay_us = replica_timeout_us(c);
-        delay_us = delay_us < REJOIN_SHORTEST_US ? REJOIN_SHORTEST_US : delay_us;
-        n->sync.join_us = c->now_us + (delay_us > REJOIN_LONGEST_US ? REJOIN_LONGEST_US : delay_us);
+        rejoin_delay(c, &n->sync);
         sync_replica_leave(c, r, slow);
     }
+}
+
+uint64_t sync_replicas_due_us(const struct cluster *c)
+{
+    const struct sync_lead *lead = &c->sync.lead;
+    uint64_t poll_us = lead->reviewed_us + JOINER_POLL_US;
+    uint64_t due_us = lead->has_applicant ? poll_us : UINT64_MAX;
+    for (uint32_t i = 0; i < lead->replica_count; i++) {
+        const struct sync_replica *r = &lead->replicas[i];
+        const uint64_t times_us[] = {r->ready ? UINT64_MAX : poll_us, lease_deadline_us(c, r),
+                                     mark_deadline_us(c, r)};
+        for (size_t j = 0; j < count_of(times_us); j++)
+            if (times_us[j] > c->now_us && times_us[j] < due_us)
+                due_us = times_us[j];
+    }
+    /* The shell keeps the earliest time that it was given, so a far deadline would cost a TICK. */
+    return due_us < c->now_us + CLUSTER_TICK_LONGEST_US ? due_us : 0;
 }
 
 /* After CLUSTER VOTERS ACCEPT-LOSS, a single member's record may decide who leads. So a member must
@@ -163,19 +247,32 @@ static bool removal_is_known(const struct cluster *c)
     return true;
 }
 
+/* Returns a later time, but none in the future. 0 stays 0. */
+static uint64_t time_postpone(const struct cluster *c, uint64_t at_us, uint64_t by_us)
+{
+    if (at_us == 0)
+        return 0;
+    return at_us + by_us < c->now_us ? at_us + by_us : c->now_us;
+}
+
 void sync_replicas_review(struct cluster *c)
 {
     struct sync_lead *lead = &c->sync.lead;
-    bool stalled = c->now_us - lead->reviewed_us > STALL_US;
+    uint64_t gap_us = c->now_us - lead->reviewed_us;
+    uint64_t stall_us = gap_us > REVIEW_GAP_US ? gap_us - REVIEW_GAP_US : 0;
     lead->reviewed_us = c->now_us;
     for (uint32_t i = 0; i < lead->replica_count; i++) {
         struct sync_replica *r = &lead->replicas[i];
-        if (stalled) {
-            r->answered_us = c->now_us;
-            r->mark_us = r->mark_us ? c->now_us : 0;
-        }
+        r->answered_us = time_postpone(c, r->answered_us, stall_us);
+        r->mark_us = time_postpone(c, r->mark_us, stall_us);
         if (!r->leaving)
             replica_review(c, r);
+    }
+    if (lead->has_applicant) {
+        struct cluster_node *n;
+        lead->has_applicant = false;
+        for (uint32_t i = 0; (n = cluster_replica_next(c, c->self, &i));)
+            applicant_review(c, &n->sync);
     }
     if (c->view_settled < lead->fence_version || !removal_is_known(c))
         return;

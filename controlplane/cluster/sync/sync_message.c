@@ -31,6 +31,16 @@ static bool wait_set_parse(struct slice rest, struct sync_message *message)
     return true;
 }
 
+static bool option_parse(struct slice value, struct sync_message *message)
+{
+    struct slice name = handover_field_take(&value, '=');
+    if (slice_equal(name, slice_str("holdings")))
+        return sync_holdings_parse(value, &message->record);
+    if (slice_equal(name, slice_str("position")))
+        return sync_position_parse(value, &message->position);
+    return true;
+}
+
 bool sync_message_parse(unsigned type, struct slice payload, struct sync_message *message)
 {
     uint64_t flags;
@@ -49,14 +59,13 @@ bool sync_message_parse(unsigned type, struct slice payload, struct sync_message
         return false;
     message->flags = (uint32_t)flags;
     struct slice record = word_take(&payload);
-    if (is_absent(record))
-        return true;
-    if (!sync_record_parse(record, &message->record) ||
-        strcmp(message->shard, message->record.shard) != 0)
+    if (!is_absent(record) && (!sync_record_parse(record, &message->record) ||
+                               strcmp(message->shard, message->record.shard) != 0))
         return false;
-    struct slice holdings = word_take(&payload);
-    return !slice_equal(handover_field_take(&holdings, '='), slice_str("holdings")) ||
-           sync_holdings_parse(holdings, &message->record);
+    while (payload.data)
+        if (!option_parse(word_take(&payload), message))
+            return false;
+    return true;
 }
 
 void sync_message_print(struct text *out, const struct sync_message *message)
@@ -78,5 +87,9 @@ void sync_message_print(struct text *out, const struct sync_message *message)
     if (message->record.term.number != 0 && message->record.has_holdings) {
         text_printf(out, " holdings=");
         sync_holdings_print(out, &message->record);
+    }
+    if (message->position.term != 0 || message->position.offset != 0) {
+        text_printf(out, " position=");
+        sync_position_print(out, message->position);
     }
 }

@@ -3,7 +3,7 @@
  * have the same payload, and a field that a type does not use is zero:
  *
  *   SHARD TERM PROMISED VERSION SEQUENCE INCARNATION LEASE_US FLAGS WAIT_SET RECORD
- * [holdings=HOLDINGS]
+ *   [holdings=HOLDINGS] [position=POSITION]
  *
  * sync_record.h describes terms and records. The wait set is incarnations, separated by commas. An
  * empty wait set and a missing record are "-". Further words are ignored, for later versions.
@@ -25,6 +25,7 @@ struct sync_message {
     uint32_t flags;    /* opaque to the codec */
     uint32_t wait_count;
     uint64_t wait_set[SYNC_REPLICAS_MAX];
+    struct sync_position position; /* LEASE: where the term began; COPY: of the sender */
     struct sync_record record; /* term.number 0: none; otherwise of the same shard */
 };
 

@@ -84,19 +84,30 @@ bool sync_ownership_is_contested(const struct cluster *c)
     return false;
 }
 
-void sync_ownership_view(const struct cluster *c, struct cluster_view *view)
+/* Returns true if this primary must not serve a slot that its table gives to it. */
+static bool is_withheld(const struct cluster *c, unsigned slot, bool strict)
 {
     const struct sync *s = &c->sync;
-    bool leads = s->phase == SYNC_LEADING && s->lead.established;
-    for (unsigned slot = 0; s->entry_count > 0 && slot < SLOTS; slot++) {
-        if (view->slots[slot] != CLUSTER_VIEW_SELF)
-            continue;
+    bool is_migrating = cluster_slot_migrating(c, slot);
+    if (strict) {
         /* A key-by-key move that began before the mode is outside the promise. */
-        bool unlisted =
-            leads && !bus_slot_get(s->lead.stored.slots, slot) && !cluster_slot_migrating(c, slot);
-        if ((unlisted || is_foreign(c, slot)) && !handover_pins(c, slot))
-            view->slots[slot] = CLUSTER_VIEW_NONE;
+        bool leads = s->phase == SYNC_LEADING && s->lead.established;
+        return is_foreign(c, slot) ||
+               (leads && !bus_slot_get(s->lead.stored.slots, slot) && !is_migrating);
     }
+    /* The keys of a slot that was moved key by key are here, whatever the source's record says. */
+    bool is_imported = sync_transfer_seizes(c, slot) && c->open.sources && c->open.sources[slot];
+    return bus_slot_get(s->transfer.released, slot) ||
+           (is_foreign(c, slot) && !is_migrating && !is_imported);
+}
+
+void sync_ownership_view(const struct cluster *c, struct cluster_view *view)
+{
+    bool strict = cluster_sync_is_strict(c);
+    for (unsigned slot = 0; c->sync.entry_count > 0 && slot < SLOTS; slot++)
+        if (view->slots[slot] == CLUSTER_VIEW_SELF && is_withheld(c, slot, strict) &&
+            !handover_pins(c, slot))
+            view->slots[slot] = CLUSTER_VIEW_NONE;
 }
 
 /* ---- claims ---- */
@@ -111,6 +122,16 @@ static bool is_handed_to(const struct cluster *c, const struct cluster_node *n, 
     return false;
 }
 
+/* Returns true if the claim is for a slot of this shard, and the claimant's witnesses must accept
+ * it first. */
+static bool is_unconfirmed(const struct cluster *c, const struct cluster_node *claimant,
+                           unsigned slot)
+{
+    return cluster_slot_node(c, slot) == cluster_shard_of(c->self) &&
+           sync_record_binds(cluster_sync_record(c, claimant->shard_id)) &&
+           !is_handed_to(c, claimant, slot);
+}
+
 bool sync_ownership_bars(struct cluster *c, const struct cluster_node *claimant, uint64_t epoch,
                          unsigned slot)
 {
@@ -118,8 +139,11 @@ bool sync_ownership_bars(struct cluster *c, const struct cluster_node *claimant,
         return false;
     if (sync_same_id(claimant->shard_id, c->self->shard_id))
         return is_foreign(c, slot) && !may_list(c, claimant, slot) && !handover_covers(c, slot);
+    if (sync_transfer_seizes(c, slot))
+        return true;
     if (!sync_record_lists(sync_own_record(c), slot))
-        return is_foreign(c, slot) && !may_list(c, claimant, slot);
+        return (is_foreign(c, slot) || is_unconfirmed(c, claimant, slot)) &&
+               !may_list(c, claimant, slot);
     if (is_handed_to(c, claimant, slot))
         return false;
     /* Two shards that both list the slot would outbid each other without end. */
@@ -172,6 +196,7 @@ bool sync_ownership_may_delete(const struct cluster *c, const struct cluster_nod
     if (sync_same_id(claimant->shard_id, c->self->shard_id))
         return false;
     return is_handed_to(c, claimant, slot) || cluster_slot_migrating(c, slot) ||
+           bus_slot_get(c->sync.transfer.released, slot) ||
            (own->has_holdings &&
             sync_record_lists(cluster_sync_record(c, claimant->shard_id), slot));
 }
@@ -213,7 +238,7 @@ bool sync_ownership_is_settled(const struct cluster *c, const struct handover_re
 /* Grows whenever the table, the open slots, the handovers or the records change within a term. */
 static uint64_t stamp_of(const struct cluster *c)
 {
-    return 1 + c->slots_generation + c->open.version + c->handovers.version +
+    return 1 + c->jobs.version + c->slots_generation + c->open.version + c->handovers.version +
            c->sync.ownership.generation;
 }
 
@@ -240,9 +265,12 @@ static void wanted_update(struct cluster *c)
         o->wanted[i] =
             (uint8_t)((listed[i] & (~dropped | committed[i])) | added | (ours[i] & committed[i]));
     }
-    for (unsigned slot = 0; c->moving_count > 0 && slot < SLOTS; slot++)
-        if (cluster_slot_migrating(c, slot) && !bus_slot_get(listed, slot))
-            bus_slot_set(o->wanted, slot, false);
+    uint8_t moving[BUS_SLOTS_SIZE];
+    sync_transfer_moving(c, moving);
+    bool strict = cluster_sync_is_strict(c);
+    for (size_t i = 0; i < BUS_SLOTS_SIZE; i++)
+        o->wanted[i] &=
+            (uint8_t)~(strict ? moving[i] & ~listed[i] : moving[i] | c->sync.transfer.released[i]);
 }
 
 void sync_ownership_draft(struct cluster *c, struct sync_record *next)
@@ -279,7 +307,7 @@ static void reclaim(struct cluster *c)
         return;
     SLOTS_EACH (slot, c->sync.lead.stored.slots) {
         if (cluster_slot_node(c, slot) == c->self || is_foreign(c, slot) ||
-            handover_covers(c, slot))
+            handover_covers(c, slot) || bus_slot_get(c->sync.transfer.released, slot))
             continue;
         cluster_slot_set(c, slot, c->self);
         taken++;
@@ -301,9 +329,11 @@ static void reclaim(struct cluster *c)
 bool sync_ownership_allows(const struct cluster *c, unsigned slot, const struct cluster_node *n)
 {
     const struct cluster_node *owner = cluster_slot_node(c, slot);
-    if (!n && owner == c->self && cluster_sync_on(c) && !is_foreign(c, slot))
+    bool is_strict = sync_record_is_strict(sync_own_record(c));
+    if (!n && owner == c->self && is_strict && !is_foreign(c, slot))
         return false;
-    if (!sync_ownership_record(c, slot))
+    const struct sync_record *record = sync_ownership_record(c, slot);
+    if (!record || (!sync_record_is_strict(record) && !(n == c->self && cluster_sync_is_strict(c))))
         return true;
     /* Only an election moves a slot within its shard. */
     if (n && owner && n != owner && sync_same_id(n->shard_id, owner->shard_id))
@@ -314,15 +344,8 @@ bool sync_ownership_allows(const struct cluster *c, unsigned slot, const struct 
 bool sync_ownership_needs_node(const struct cluster *c, const struct cluster_node *n)
 {
     const struct sync_record *record = cluster_sync_record(c, n->shard_id);
-    return sync_record_binds(record) && slots_owned(c, record->slots, n) > 0;
-}
-
-void sync_ownership_hold_reply(struct cluster *c, const struct cluster_admin *admin)
-{
-    struct cluster_pending *p = c->pending_count ? &c->pending[c->pending_count - 1] : NULL;
-    const struct sync_record *own = sync_own_record(c);
-    if (p && p->id == admin->id && own && slots_owned(c, own->slots, c->self) < c->self->slot_count)
-        p->listed_until_us = c->now_us + cluster_timeout_us(c);
+    return sync_record_is_strict(record) && sync_record_binds(record) &&
+           slots_owned(c, record->slots, n) > 0;
 }
 
 static bool all_are_listed(struct cluster *c)
@@ -331,6 +354,19 @@ static bool all_are_listed(struct cluster *c)
         return !cluster_sync_on(c);
     wanted_update(c);
     return memcmp(c->sync.ownership.wanted, c->sync.lead.stored.slots, BUS_SLOTS_SIZE) == 0;
+}
+
+void sync_ownership_hold_reply(struct cluster *c, const struct cluster_admin *admin)
+{
+    struct cluster_pending *p = c->pending_count ? &c->pending[c->pending_count - 1] : NULL;
+    const struct sync_record *own = sync_own_record(c);
+    if (!p || p->id != admin->id || !own)
+        return;
+    bool waits = sync_record_is_strict(own)
+                     ? slots_owned(c, own->slots, c->self) < c->self->slot_count
+                     : sync_leads(c) && !all_are_listed(c);
+    if (waits)
+        p->listed_until_us = c->now_us + cluster_timeout_us(c);
 }
 
 static void replies_release(struct cluster *c)
@@ -348,8 +384,8 @@ static void replies_release(struct cluster *c)
         if (listed)
             continue;
         free(p->text);
-        p->text = must_strdup("-ERR The shard's witnesses have not stored its slots yet, so new "
-                              "ones are not served: see CLUSTER SYNC STATUS\r\n");
+        p->text = must_strdup("-ERR The shard's witnesses have not stored the change of its "
+                              "slots yet: see CLUSTER SYNC STATUS\r\n");
         p->len = strlen(p->text);
     }
 }

@@ -3,13 +3,13 @@
  *
  * A shard's record lists its slots, and overrides the config epochs:
  *
- *  - A slot leaves a record only by a fenced handover (slot_handover.h), when the mode is switched
- *    off, or by CLUSTER SYNC ACCEPT-LOSS.
+ *  - A slot leaves a record by a fenced handover (slot_handover.h), when the record is closed, or by
+ *    CLUSTER SYNC ACCEPT-LOSS. Without sync-replication yes, sync_transfer.h has further ways.
  *  - A node ignores a claim for a listed slot unless the claimant's record lists it too. The shard
  *    itself ignores it unless it has fenced the slot.
  *  - The primary with the term takes every listed slot, with a new epoch if necessary.
- *  - Outside a handover, no primary serves a slot that another shard's record lists, and a primary
- *    with a term serves only the slots of its stored record.
+ *  - Outside a handover, no primary serves a slot that another shard's record lists. With
+ *    sync-replication yes, a primary with a term serves only the slots of its stored record.
  *
  * An outdated copy of a record can therefore delay a slot until a newer one has arrived, but it
  * cannot cause keys to be deleted. Records without holdings leave the decision to the epochs. */

@@ -4,6 +4,7 @@
 #include "lead_verdict.h"
 #include "sync.h"
 #include "sync_ownership.h"
+#include "sync_transfer.h"
 
 #define SYNC_RESEND_US (100 * MS)
 #define SYNC_POLL_US (2 * MS) /* for acknowledgements, while clients wait for the outcome */
@@ -26,6 +27,35 @@ static inline uint64_t sync_log_end(const struct cluster *c)
 {
     return c->env.log_end ? c->env.log_end(c->env.ctx) : 0;
 }
+
+/* ---- sync_mode.c ---- */
+/* Of the modes auto and no. */
+enum sync_support : uint8_t { SYNC_SUPPORT_UNKNOWN, SYNC_SUPPORTED, SYNC_UNSUPPORTED };
+enum sync_support sync_support_of(const struct cluster *c, const struct cluster_node *n);
+/* Returns the mode that this node would give its shard as primary. */
+enum sync_mode sync_mode_wanted(const struct cluster *c);
+/* Returns true if n is known to store records of this shard's mode. */
+bool sync_node_may_witness(const struct cluster *c, const struct cluster_node *n);
+/* Updates c->sync.choice when that is due. */
+void sync_mode_review(struct cluster *c);
+/* Sets the mode, the minimum and `closing` in a copy of the stored record. */
+void sync_mode_draft(const struct cluster *c, struct sync_record *next);
+/* Returns the record that is off, and follows all others of this record's term. */
+struct sync_record sync_record_voided(const struct sync_record *record);
+/* Ends the record of a shard whose primary cannot do that. A later term overrides this. */
+void sync_record_void(struct cluster *c, const struct sync_record *record, const char *cause);
+/* Ends the records of the shards that another server leads. */
+void sync_mode_scan(struct cluster *c);
+
+/* ---- sync_resume.c ---- */
+/* This node's data has all writes up to the start of this term, and follows its log. */
+void sync_copy_label(struct cluster *c, uint64_t term);
+struct sync_position sync_copy_position(const struct cluster *c, const char *shard);
+void sync_resume_advance(struct cluster *c);
+/* Returns true if the shard is to resume from this node's copy. */
+bool sync_resume_is_chosen(const struct cluster *c);
+/* Logs and counts that it has won a term for that. */
+void sync_resume_report(struct cluster *c);
 
 /* ---- sync_registers.c ---- */
 /* Finds or adds the entry. Returns NULL if the table is full or memory is short. */
@@ -55,6 +85,9 @@ void sync_send_to_replicas(struct cluster *c, const struct sync_message *m);
 cluster_node_test sync_node_is_able;
 /* Returns true if the voters allow the mode to be switched on. */
 bool sync_voters_suffice(const struct cluster *c);
+/* Returns true if this primary should choose new witnesses, because it has long reached a majority
+ * of the voters but not of the record's witnesses. */
+bool sync_witnesses_are_lost(struct cluster *c, const struct sync_record *record);
 /* Returns true if this node's own answer completes a round. */
 bool sync_round_is_local(const struct cluster *c, const struct sync_record *electorate);
 void sync_round_begin(struct cluster *c);
@@ -65,7 +98,7 @@ void sync_round_send(struct cluster *c, const struct sync_record *electorate,
 bool sync_round_granted(const struct cluster *c, const struct sync_record *electorate);
 
 /* ---- sync_term.c ---- */
-/* Returns true if this node is a primary that is configured for the mode and has or gets slots. */
+/* Returns true if this node is a primary that has or gets slots, and should have a record. */
 bool sync_wanted(const struct cluster *c);
 bool sync_accepts_loss(const struct cluster *c);
 void sync_term_advance(struct cluster *c);
@@ -77,8 +110,12 @@ struct sync_replica *sync_replica_find(struct cluster *c, const char *id);
 /* A replica outside the wait set has made a promise. Adds and returns it if it has caught up. */
 struct sync_replica *sync_replica_admit(struct cluster *c, struct cluster_node *n,
                                         uint64_t incarnation);
+/* Returns how long a replica may take to acknowledge a write. */
+uint64_t sync_replica_timeout_us(const struct cluster *c);
 void sync_replica_leave(struct cluster *c, struct sync_replica *r, const char *reason);
 void sync_replicas_review(struct cluster *c);
+/* Returns when the next review is due, or 0 if the ordinary TICKs suffice. */
+uint64_t sync_replicas_due_us(const struct cluster *c);
 /* Returns the number of replicas that are in the stored record and are not leaving. */
 uint32_t sync_replicas_stored(const struct cluster *c);
 /* Returns true if a working replica is expected to become ready, or with `stored` a member. */
@@ -95,6 +132,8 @@ void sync_lead_advance(struct cluster *c, bool review);
 uint64_t sync_lease_length_us(const struct cluster *c);
 uint64_t sync_lease_interval_us(const struct cluster *c);
 void sync_lease_send(struct cluster *c);
+/* A replica: asks for a LEASE when replication has begun, so that it joins without delay. */
+void sync_lease_request(struct cluster *c);
 /* Shows the wait set to a node that has left the shard. It does not answer. */
 void sync_lease_show(struct cluster *c, const struct cluster_node *to);
 /* Gives up the term for a replica's manual failover, once the held replies have been sent. */
@@ -151,6 +190,12 @@ bool sync_compare_is_behind(const struct cluster *c);
 /* ---- sync_election.c ---- */
 /* Makes a member replace a primary that is not one. */
 void sync_outsider_advance(struct cluster *c);
+/* Returns true if this replica's primary cannot lead, because it is no member. */
+bool sync_follows_outsider(const struct cluster *c);
+/* Returns true if this node is a replica that must not take over by itself. */
+bool sync_copy_is_unelectable(const struct cluster *c);
+/* Returns true if an operator has moved this node's copy away from the record's shard. */
+bool sync_has_left(const struct cluster *c, const struct sync_record *record);
 
 /* ---- sync_status.c ---- */
 bool sync_shard_has_slots(const struct cluster *c, const char *shard);

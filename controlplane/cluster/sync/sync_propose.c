@@ -3,13 +3,12 @@
 #include <inttypes.h>
 #include "sync_private.h"
 
-/* The first record of a term ends the membership of the replicas that it omits, so it waits this
- * long for them to join. */
+/* The first record of a term ends the membership of the replicas that it omits. With
+ * sync-replication yes, it waits this long for them to join. */
 #define FIRST_RECORD_WAIT_US (200 * MS)
 /* A new primary that lacks replicas postpones commands this long before it rejects writes. */
 #define OPENING_LONGEST_US (800 * MS)
 #define WITNESSES_CHECK_US (200 * MS)
-#define JOINER_POLL_US (10 * MS)
 /* Between records that only update the members' progress. Each costs the witnesses a save. */
 #define PROGRESS_US SECOND
 #define PROGRESS_NODE_US (10 * MS)
@@ -19,18 +18,20 @@ void sync_lead_begin(struct cluster *c)
     struct sync *s = &c->sync;
     s->lead = (struct sync_lead){.stored = s->lead.stored,
                                  .since_us = c->now_us,
+                                 .start_offset = sync_log_end(c),
                                  .reviewed_us = c->now_us,
                                  .view_version = c->view_version + 1};
     s->phase = SYNC_LEADING;
     s->poked = true;
     s->tenure++;
+    c->view_want = CLUSTER_WANT_NOW;
     sync_ownership_lead(c);
     for (uint32_t i = 0; i < c->node_count; i++) {
         struct cluster_node *n = c->nodes[i];
         bool expected = s->new_witnesses ? n->primary == c->self
                                          : sync_record_member(&s->lead.stored, n->id) != NULL;
-        n->sync.awaited = expected && n->sync.able && n != c->self;
-        n->sync.join_us = n->sync.mark_us = 0;
+        n->sync.awaited = expected && n->sync.able && n != c->self && cluster_sync_is_strict(c);
+        n->sync.join_us = n->sync.mark_us = n->sync.granted_us = n->sync.caught_up_us = 0;
     }
 }
 
@@ -67,6 +68,18 @@ static void witnesses_update(struct cluster *c, struct sync_record *next)
     next->witnesses = chosen;
 }
 
+/* The basis for new witnesses has no members, although the shard may have had some. */
+static bool drops_other_node(const struct cluster *c, const struct sync_record *next)
+{
+    const struct sync *s = &c->sync;
+    if (!s->lead.established && s->new_witnesses)
+        return s->prepared_on;
+    for (uint32_t i = 0; i < s->lead.stored.member_count; i++)
+        if (!sync_record_member(next, s->lead.stored.members[i].id))
+            return true;
+    return false;
+}
+
 static void record_draft(struct cluster *c, struct sync_record *next)
 {
     const struct sync *s = &c->sync;
@@ -76,9 +89,7 @@ static void record_draft(struct cluster *c, struct sync_record *next)
     next->term = s->term;
     next->version = lead->established ? lead->stored.version + 1 : 1;
     next->on = true;
-    next->closing |= c->config.sync_switch_off;
-    if (c->config.sync_replication)
-        next->minimum = c->config.min_sync_replicas;
+    sync_mode_draft(c, next);
     next->member_count = 0;
     memset(next->members, 0, sizeof(next->members));
     member_add(next, c->self->id, s->incarnation, sync_progress_report(c));
@@ -87,6 +98,8 @@ static void record_draft(struct cluster *c, struct sync_record *next)
         if (r->ready && !r->leaving)
             member_add(next, r->id, r->incarnation, r->progress);
     }
+    if (drops_other_node(c, next))
+        next->departed = (struct sync_position){s->term.number, sync_log_end(c)};
     sync_ownership_draft(c, next);
     witnesses_update(c, next);
 }
@@ -103,7 +116,7 @@ static uint32_t members_missing(const struct sync_record *a, const struct sync_r
 static bool records_differ(const struct sync_record *a, const struct sync_record *b)
 {
     return a->member_count != b->member_count || members_missing(a, b) > 0 ||
-           a->minimum != b->minimum || a->closing != b->closing ||
+           a->minimum != b->minimum || a->closing != b->closing || a->mode != b->mode ||
            a->former.count != b->former.count || memcmp(a->slots, b->slots, BUS_SLOTS_SIZE) != 0;
 }
 
@@ -163,6 +176,7 @@ static void proposal_stored(struct cluster *c)
         s->counts.replicas_removed += members_missing(&lead->stored, &lead->proposal);
     } else {
         s->counts.terms_won++;
+        sync_copy_label(c, s->term.number);
         s->counts.replicas_joined += lead->proposal.member_count - 1;
     }
     if (members_missing(&lead->stored, &lead->proposal) > 0)
@@ -171,6 +185,7 @@ static void proposal_stored(struct cluster *c)
     if (news)
         sync_ownership_stored(c);
     lead->stored = lead->proposal;
+    lead->stored_us = c->now_us;
     lead->proposing = lead->overdue = false;
     lead->established = true;
     lead->progress_due_us = c->now_us + PROGRESS_US + c->node_count * PROGRESS_NODE_US;
@@ -252,9 +267,7 @@ void sync_lead_advance(struct cluster *c, bool review)
     if (s->phase != SYNC_LEADING)
         return;
     opening_advance(c);
-    for (uint32_t i = 0; i < lead->replica_count; i++)
-        if (!lead->replicas[i].ready)
-            sync_due(c, lead->reviewed_us + JOINER_POLL_US);
+    sync_due(c, sync_replicas_due_us(c));
     sync_lease_send(c);
     sync_lease_hand_over(c);
 }

@@ -42,9 +42,9 @@ void sync_witnesses_choose(const struct cluster *c, const struct sync_witnesses 
         return;
     for (uint32_t i = 0; i < c->node_count; i++) {
         const struct cluster_node *n = c->nodes[i];
-        if (!node_has_slots(n) || n->sync.unable)
-            continue;
-        if (n != c->self && !n->sync.able && !sync_witnesses_has(current, n->id))
+        bool is_unknown = sync_support_of(c, n) == SYNC_SUPPORT_UNKNOWN;
+        if (!node_has_slots(n) ||
+            !(sync_node_may_witness(c, n) || (is_unknown && sync_witnesses_has(current, n->id))))
             continue;
         uint64_t score = witness_score(c, n);
         uint32_t at = chosen->count;
@@ -88,7 +88,8 @@ static bool majority_is(const struct cluster *c, const struct sync_witnesses *wi
 
 static bool is_reachable(const struct cluster *c, const struct cluster_node *n, const void *ctx)
 {
-    return n == c->self || (n->sync.able && sync_node_works(n) && cluster_link_to(n));
+    return n == c->self ||
+           (sync_node_may_witness(c, n) && sync_node_works(n) && cluster_link_to(n));
 }
 
 bool sync_witnesses_reachable(const struct cluster *c, const struct sync_witnesses *witnesses)
@@ -99,6 +100,21 @@ bool sync_witnesses_reachable(const struct cluster *c, const struct sync_witness
 bool sync_witnesses_have_majority(const struct cluster *c, const struct sync_witnesses *witnesses)
 {
     return witnesses->count == 0 || cluster_is_majority(c, witnesses, is_reachable, NULL);
+}
+
+/* Safe for the same reason as a first record: a candidate's voters then include a node that has the
+ * new one. A replica could miss the newest record, so it never does this. */
+bool sync_witnesses_are_lost(struct cluster *c, const struct sync_record *record)
+{
+    uint64_t *lost_us = &c->sync.witnesses_lost_us;
+    bool are_lost = node_is_primary(c->self) && !cluster_sync_is_strict(c) &&
+                    !cluster_voters_explicit(c) && sync_same_id(record->term.node, c->self->id) &&
+                    !(sync_witnesses_reachable(c, &record->witnesses) &&
+                      sync_witnesses_reachable(c, &record->former)) &&
+                    cluster_is_quorum(c, is_reachable, NULL);
+    if (!are_lost || *lost_us == 0)
+        *lost_us = are_lost ? c->now_us : 0;
+    return are_lost && c->now_us - *lost_us >= cluster_rejoin_us(c);
 }
 
 /* A witness that is flagged FAIL may still answer this node. */
@@ -142,7 +158,9 @@ void sync_round_begin(struct cluster *c)
 static bool is_asked(const struct cluster *c, const struct sync_record *electorate,
                      const struct cluster_node *n)
 {
-    return ((c->sync.first || cluster_voters_forced(c)) && node_votes(c, n)) ||
+    /* The former primary would otherwise outbid the claim of a forced successor. */
+    bool is_deposed = sync_accepts_loss(c) && sync_same_id(electorate->term.node, n->id);
+    return ((c->sync.first || cluster_voters_forced(c)) && node_votes(c, n)) || is_deposed ||
            sync_witnesses_has(&electorate->witnesses, n->id) ||
            sync_witnesses_has(&electorate->former, n->id);
 }

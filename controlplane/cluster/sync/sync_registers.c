@@ -139,6 +139,8 @@ void sync_entries_collect(struct cluster *c)
 void sync_load(struct cluster *c, const struct nodes_conf *saved)
 {
     for (uint32_t i = 0; i < saved->register_count && i < SYNC_REGISTERS_MAX; i++) {
+        if (c->config.epochs_only && sync_record_is_lenient(&saved->registers[i].record))
+            continue;
         struct sync_entry *e;
         MUST(e = sync_entry_get(c, saved->registers[i].shard));
         e->stored = saved->registers[i];

@@ -76,29 +76,30 @@ const char *sync_slots_state_obstacle(const struct cluster *c, bool importing)
     }
 }
 
-static const struct sync_record *record_on(const struct cluster *c, const struct cluster_node *n)
+static const struct sync_record *strict_record(const struct cluster *c,
+                                               const struct cluster_node *n)
 {
     const struct sync_record *record = cluster_sync_record(c, n->shard_id);
-    return record && record->on ? record : NULL;
+    return sync_record_is_strict(record) ? record : NULL;
 }
 
 bool sync_slots_has_term(const struct cluster *c, const struct cluster_node *n)
 {
-    const struct sync_record *record = record_on(c, n);
-    return record && sync_same_id(record->term.node, n->id);
+    const struct sync_record *record = cluster_sync_record(c, n->shard_id);
+    return record && record->on && sync_same_id(record->term.node, n->id);
 }
 
 const char *sync_slots_target_obstacle(const struct cluster *c, const struct cluster_node *target)
 {
-    if (!sync_applies(c))
+    if (!sync_applies(c) || !cluster_sync_is_strict(c))
         return NULL;
     if (target->sync.unable)
-        return "The source uses synchronous replication, which the target does not support. To "
-               "move the slots regardless, set sync-replication no on the source";
-    const struct sync_record *record = record_on(c, target);
+        return "The source has sync-replication yes, which the target does not support. To "
+               "move the slots regardless, set sync-replication auto on the source";
+    const struct sync_record *record = strict_record(c, target);
     if (!record || record->closing)
-        return "The source uses synchronous replication, but the target does not, or has only just "
-               "switched it on. Set sync-replication yes on the target, or no on the source";
+        return "The source has sync-replication yes, but the target does not, or has only just "
+               "switched it on. Set sync-replication yes on the target, or auto on the source";
     if (!sync_record_member(record, target->id))
         return "The target is not known to be in its shard's in-sync set: try again";
     return NULL;
@@ -106,9 +107,9 @@ const char *sync_slots_target_obstacle(const struct cluster *c, const struct clu
 
 const char *sync_slots_by_key_obstacle(const struct cluster *c, const struct cluster_node *peer)
 {
-    if (!c->config.sync_replication && !cluster_sync_on(c) && !(peer && record_on(c, peer)))
+    if (!cluster_sync_is_strict(c) && !(peer && strict_record(c, peer)))
         return NULL;
-    return "Slots cannot be moved key by key or reassigned in a shard with synchronous "
-           "replication, because a failover could lose answered writes. Use CLUSTER MIGRATESLOTS, "
-           "or set sync-replication no";
+    return "Slots cannot be moved key by key or reassigned in a shard with sync-replication yes, "
+           "because a failover could lose answered writes. Use CLUSTER MIGRATESLOTS, or set "
+           "sync-replication auto";
 }

@@ -7,6 +7,7 @@
 #define PASS_US SECOND
 #define SCAN_US SECOND
 #define QUERY_US (200 * MS)
+#define TELL_ALL_NODES_MAX 128
 #define GREETINGS 5 /* a new node drops messages until it has completed its own handshake */
 
 static struct sync_message spread_of(const struct sync_record *record)
@@ -56,6 +57,18 @@ void sync_record_tell(struct cluster *c, const struct cluster_node *to,
         record_send(c, to, record, 0);
 }
 
+/* A node that knows only sync-replication yes learns that the record that it has shown is over. */
+static void record_correct(struct cluster *c, const struct cluster_node *to,
+                           const struct sync_record *shown, const struct sync_record *known)
+{
+    if (!sync_record_is_lenient(known) || sync_support_of(c, to) != SYNC_UNSUPPORTED) {
+        record_send(c, to, known, 0);
+    } else if (shown->on && sync_term_compare(&shown->term, &known->term) < 0) {
+        const struct sync_record off = sync_record_voided(shown);
+        record_send(c, to, &off, 0);
+    }
+}
+
 /* A node that has a newer record returns it. */
 void sync_spread_take(struct cluster *c, struct cluster_node *sender, const struct sync_message *m)
 {
@@ -63,7 +76,9 @@ void sync_spread_take(struct cluster *c, struct cluster_node *sender, const stru
     if (known && m->flags & SYNC_ORPHANED)
         sync_entry_find(c, m->shard)->orphaned_us = c->now_us;
     if (known && sync_record_compare(known, &m->record) > 0)
-        record_send(c, sender, known, 0);
+        record_correct(c, sender, &m->record, known);
+    if (m->flags & SYNC_ONLINE && sender->primary == c->self)
+        c->sync.lead.lease_send_us = 0;
     if (m->flags & SYNC_LEAVING && sync_same_id(m->shard, c->self->shard_id))
         sync_lease_show(c, sender);
     if (m->sequence != 0) {
@@ -91,6 +106,19 @@ static const struct sync_record *record_to_spread(const struct cluster *c)
     return record && !record->on && node_is_primary(c->self) ? record : NULL;
 }
 
+/* In a large cluster, a record goes only to the nodes that may have to decide on it: those of its
+ * shard and of its witnesses' shards. The others get it when it contradicts them. */
+static bool is_told(const struct cluster *c, const struct sync_record *record,
+                    const struct cluster_node *n)
+{
+    const struct cluster_node *primary = cluster_shard_of(n);
+    if (!sync_record_is_lenient(record))
+        return n->sync.able;
+    return sync_support_of(c, n) == SYNC_SUPPORTED &&
+           (c->node_count <= TELL_ALL_NODES_MAX || primary == c->self ||
+            sync_witnesses_has(&record->witnesses, primary->id));
+}
+
 static void pass_advance(struct cluster *c)
 {
     struct sync *s = &c->sync;
@@ -99,7 +127,8 @@ static void pass_advance(struct cluster *c)
         return;
     for (unsigned sent = 0; s->spread_next < c->node_count && sent < BATCH; s->spread_next++) {
         const struct cluster_node *n = c->nodes[s->spread_next];
-        if (n->sync.able && n->sync.spread_generation != s->spread_generation) {
+        if (n != c->self && n->sync.spread_generation != s->spread_generation &&
+            is_told(c, record, n)) {
             record_send(c, n, record, s->spread_generation);
             sent++;
         }
@@ -152,7 +181,7 @@ static void spares_greet(struct cluster *c)
 void sync_on_linked(struct cluster *c, struct cluster_node *n)
 {
     /* It may have restarted before it saved the records. */
-    n->sync.spread_generation = 0;
+    n->sync.spread_generation = n->sync.granted_us = 0;
     n->sync.greetings = 0;
     if (!node_has_slots(n) && !n->primary && c->sync.scan_us > c->now_us + SYNC_RESEND_US)
         c->sync.scan_us = c->now_us + SYNC_RESEND_US;
@@ -211,6 +240,7 @@ void sync_spread_advance(struct cluster *c)
         return;
     s->scan_us = c->now_us + SCAN_US;
     spares_greet(c);
+    sync_mode_scan(c);
     const struct sync_record *former = sync_membership_elsewhere(c);
     if (former)
         sync_record_refresh(c, former);

@@ -9,7 +9,15 @@ bool cluster_sync_on(const struct cluster *c)
 
 bool sync_applies(const struct cluster *c)
 {
-    return cluster_sync_on(c) || sync_wanted(c);
+    return cluster_sync_on(c) || (sync_wanted(c) && cluster_sync_is_strict(c));
+}
+
+bool sync_is_starting(const struct cluster *c)
+{
+    const struct sync *s = &c->sync;
+    if (!cluster_sync_on(c))
+        return sync_wanted(c) && !cluster_sync_is_strict(c) && s->incarnation != 0;
+    return s->unobtrusive && s->phase == SYNC_LEADING && !s->lead.open;
 }
 
 bool sync_leads(const struct cluster *c)
@@ -67,7 +75,8 @@ static bool is_in_force(const struct cluster *c, const struct sync_record *recor
 bool sync_is_used(const struct cluster *c)
 {
     for (uint32_t i = 0; i < c->sync.entry_count; i++)
-        if (is_in_force(c, &c->sync.entries[i]->stored.record))
+        if (sync_record_is_strict(&c->sync.entries[i]->stored.record) &&
+            is_in_force(c, &c->sync.entries[i]->stored.record))
             return true;
     return false;
 }
@@ -109,7 +118,7 @@ const struct sync_record *sync_membership_elsewhere(const struct cluster *c)
     for (uint32_t i = 0; i < c->sync.entry_count; i++) {
         const struct sync_record *record = &c->sync.entries[i]->stored.record;
         if (record->on && !sync_same_id(record->shard, c->self->shard_id) &&
-            sync_may_be_member(c, record->shard) &&
+            sync_may_be_member(c, record->shard) && !sync_has_left(c, record) &&
             (sync_record_has_slots(record) || sync_shard_has_slots(c, record->shard)))
             return record;
     }
@@ -119,7 +128,12 @@ const struct sync_record *sync_membership_elsewhere(const struct cluster *c)
 bool cluster_sync_may_drop(const struct cluster *c)
 {
     const struct sync_follow *f = &c->sync.follow;
-    if (cluster_sync_on(c)) {
+    /* A node that has never had this shard's data need not wait for a LEASE. */
+    bool is_new = !cluster_sync_is_strict(c) && !sync_may_be_member(c, c->self->shard_id) &&
+                  sync_copy_position(c, c->self->shard_id).term == 0 && f->heard_us == 0 &&
+                  (c->sync.left_incarnation == c->sync.incarnation ||
+                   c->env.key_count(c->env.ctx) == 0);
+    if (cluster_sync_on(c) && !is_new) {
         const struct sync_entry *e = sync_entry_find(c, c->self->shard_id);
         if (!f->unlisted || sync_term_compare(&f->term, sync_entry_term(e)) < 0)
             return false;
@@ -130,7 +144,7 @@ bool cluster_sync_may_drop(const struct cluster *c)
 enum sync_state sync_state_of(const struct cluster *c)
 {
     const struct sync *s = &c->sync;
-    if (!sync_applies(c))
+    if (!sync_applies(c) || sync_is_starting(c))
         return SYNC_STATE_OFF;
     /* After a restart or a failover, the record may be outdated until the first LEASE. */
     if (!node_is_primary(c->self))
@@ -147,7 +161,8 @@ enum sync_state sync_state_of(const struct cluster *c)
     if (!cluster_sync_on(c))
         return s->few_voters && !sync_voters_suffice(c) ? SYNC_STATE_FEW_VOTERS
                                                         : SYNC_STATE_NO_TERM;
-    bool eligible = lead_verdict(c, LEAD_BY_ELECTION) == LEAD_ALLOWED || sync_accepts_loss(c);
+    bool eligible = lead_verdict(c, LEAD_BY_ELECTION) == LEAD_ALLOWED || sync_accepts_loss(c) ||
+                    sync_resume_is_chosen(c);
     return eligible ? SYNC_STATE_NO_TERM : SYNC_STATE_NOT_MEMBER;
 }
 
@@ -182,6 +197,8 @@ const char *sync_state_reason(const struct cluster *c, enum sync_state state)
             return "another member of the in-sync set is ahead of this primary's files and must "
                    "take over. If it has cluster-replica-no-failover, run CLUSTER FAILOVER FORCE "
                    "there";
+        if (c->sync.resume.obstacle)
+            return c->sync.resume.obstacle;
         if (sync_defers(c))
             return "this primary's files may be copies, so it waits up to cluster-node-timeout for "
                    "another member of the in-sync set to take over";
@@ -190,6 +207,8 @@ const char *sync_state_reason(const struct cluster *c, enum sync_state state)
     case SYNC_STATE_FEW_REPLICAS:
         return "fewer replicas are in sync than min-sync-replicas requires";
     case SYNC_STATE_OUT_OF_SYNC:
+        if (c->sync.resume.obstacle)
+            return c->sync.resume.obstacle;
         return sync_self_is_member(c)
                    ? "the primary has not yet confirmed that this replica is in the in-sync set"
                    : "this replica is not in the in-sync set and cannot be elected";
@@ -213,7 +232,10 @@ void cluster_sync_status(const struct cluster *c, struct sync_status *status)
     struct cluster_tally voters = cluster_voters_tally(c, sync_node_is_able, NULL);
     enum sync_state state = sync_state_of(c);
     bool has_term = s->phase == SYNC_LEADING && s->lead.established;
+    const struct sync_record *record = sync_own_record(c);
     *status = (struct sync_status){
+        .mode = record ? record->mode : c->config.sync_replication,
+        .obstacle = record || cluster_sync_is_strict(c) ? NULL : sync_mode_obstacle(c),
         .state = state,
         .reason = sync_state_reason(c, state),
         .on = cluster_sync_on(c),

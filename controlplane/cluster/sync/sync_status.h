@@ -9,6 +9,7 @@ struct sync_status {
     enum sync_state state;
     const char *reason; /* for the operator; empty if nothing is wrong */
     bool on;            /* by the record */
+    enum sync_mode mode; /* of the record, or else the configured one */
     bool has_term;      /* a primary whose first record has been stored by the witnesses */
     bool member;        /* this node and its incarnation are in the record */
     /* With has_term, the last record that the witnesses have stored. Otherwise the newest known
@@ -20,6 +21,7 @@ struct sync_status {
     bool may_drop_data;
     uint32_t sync_voters, voters; /* primaries with slots: those that know the protocol, and all */
     bool enough_voters;           /* to switch the mode on */
+    const char *obstacle;         /* sync_mode_obstacle(), without a record */
     struct sync_counts counts;
 };
 /* Walks the node table. */
@@ -33,6 +35,10 @@ void cluster_sync_status(const struct cluster *c, struct sync_status *status);
 uint64_t cluster_sync_lease_us(const struct cluster *c);
 /* Returns true if the newest known record of this node's shard is on. */
 bool cluster_sync_on(const struct cluster *c);
+/* Returns true if that record or this node's configuration has sync-replication yes. */
+bool cluster_sync_is_strict(const struct cluster *c);
+/* Returns the label (copy_position.h) for the data of this incarnation, or 0 if there is none. */
+uint64_t cluster_sync_label(const struct cluster *c, uint64_t incarnation);
 /* Returns true if a replica may drop its data for a full resync. If not, the shell sets
  * cluster_replication.wants_resync, and the primary removes the replica from the set. */
 bool cluster_sync_may_drop(const struct cluster *c);

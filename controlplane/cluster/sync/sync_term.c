@@ -7,9 +7,10 @@
 
 bool sync_wanted(const struct cluster *c)
 {
-    return c->config.sync_replication && node_is_primary(c->self) &&
-           (c->self->slot_count > 0 || c->moving_count > 0 || c->jobs.active_count > 0 ||
-            c->handovers.count > 0);
+    bool has_slots = c->self->slot_count > 0 || c->moving_count > 0 || c->jobs.active_count > 0 ||
+                     c->handovers.count > 0;
+    return node_is_primary(c->self) && has_slots &&
+           (c->config.sync_replication == SYNC_MODE_YES || c->sync.choice.may_open);
 }
 
 bool sync_accepts_loss(const struct cluster *c)
@@ -24,6 +25,12 @@ void sync_term_end(struct cluster *c, uint64_t retry_after_us)
         s->tenure++;
     s->phase = SYNC_IDLE;
     s->prepare_us = c->now_us + retry_after_us;
+}
+
+void sync_term_force(struct cluster *c, uint64_t until_us)
+{
+    sync_term_end(c, 0);
+    c->sync.accept_loss_until_us = until_us;
 }
 
 void sync_term_superseded(struct cluster *c, const struct sync_term *by, uint64_t retry_after_us)
@@ -64,7 +71,8 @@ static bool needs_term(const struct cluster *c, bool on)
 {
     if (node_is_primary(c->self))
         return on || sync_wanted(c);
-    return on && c->election.state == ELECTION_ASKING;
+    return on && (c->election.state == ELECTION_ASKING || sync_accepts_loss(c) ||
+                  sync_resume_is_chosen(c));
 }
 
 /* A replica needs a term only once its election, whether automatic or not, has begun. */
@@ -72,8 +80,9 @@ static bool is_eligible(const struct cluster *c)
 {
     enum lead_verdict verdict =
         lead_verdict(c, node_is_primary(c->self) ? LEAD_BY_ELECTION : LEAD_BY_FORCE);
+    bool is_excused = sync_accepts_loss(c) || sync_resume_is_chosen(c);
     return c->sync.incarnation != 0 && verdict != LEAD_DEFERS &&
-           (verdict != LEAD_OUTSIDER || sync_accepts_loss(c)) && !sync_compare_waits(c) &&
+           (verdict != LEAD_OUTSIDER || is_excused) && !sync_compare_waits(c) &&
            !sync_compare_is_behind(c);
 }
 
@@ -103,15 +112,18 @@ static bool electorate_decide(struct cluster *c, const struct sync_record *recor
     if (s->few_voters || (!record && !shard_id_separate(c)))
         return false;
     s->new_witnesses =
-        !record || (sync_accepts_loss(c) && !(sync_witnesses_reachable(c, &record->witnesses) &&
-                                              sync_witnesses_reachable(c, &record->former)));
+        !record || sync_witnesses_are_lost(c, record) ||
+        (sync_accepts_loss(c) && !(sync_witnesses_reachable(c, &record->witnesses) &&
+                                   sync_witnesses_reachable(c, &record->former)));
     s->first = s->new_witnesses || (s->first && sync_same_id(record->term.node, c->self->id));
     if (!s->new_witnesses)
         return true;
     /* The basis of the first record, which lists the new witnesses. */
     struct sync_record *basis = &s->lead.stored;
     memset(basis, 0, sizeof(*basis));
+    basis->mode = record ? record->mode : c->config.sync_replication;
     if (record) {
+        basis->departed = record->departed;
         basis->minimum = record->minimum;
         basis->has_holdings = record->has_holdings;
         memcpy(basis->slots, record->slots, sizeof(basis->slots));
@@ -120,11 +132,20 @@ static bool electorate_decide(struct cluster *c, const struct sync_record *recor
     return basis->witnesses.count > 0;
 }
 
+/* Returns true if a primary may be answering reads on this node's promise. */
+static bool promise_binds(const struct cluster *c, const struct sync_record *record)
+{
+    if (!record || sync_record_is_strict(record))
+        return record != NULL;
+    /* The operator's commands have the meaning that they have in an asynchronous shard. */
+    return record->mode != SYNC_MODE_NO && !sync_accepts_loss(c) && !sync_resume_is_chosen(c);
+}
+
 static void prepare_begin(struct cluster *c, const struct sync_record *record)
 {
     struct sync *s = &c->sync;
     uint64_t start_us = s->prepare_us;
-    if (record && s->follow.promised_until_us > start_us)
+    if (promise_binds(c, record) && s->follow.promised_until_us > start_us)
         start_us = s->follow.promised_until_us;
     sync_due(c, start_us);
     if (c->now_us < start_us)
@@ -144,6 +165,8 @@ static void prepare_begin(struct cluster *c, const struct sync_record *record)
     memcpy(s->shard, c->self->shard_id, sizeof(s->shard));
     s->term_incarnation = s->incarnation;
     s->prepared_on = record != NULL;
+    s->unobtrusive = !record && !cluster_sync_is_strict(c);
+    s->resumes = sync_resume_is_chosen(c);
     s->phase = SYNC_PREPARING;
     s->follow.unlisted = false;
     sync_round_begin(c);
@@ -160,7 +183,7 @@ static void prepare_advance(struct cluster *c, const struct sync_record *record)
         if (known)
             m.record = *known;
         m.incarnation = s->incarnation;
-        m.flags = sync_accepts_loss(c) ? SYNC_ACCEPT_LOSS : 0;
+        m.flags = (sync_accepts_loss(c) ? SYNC_ACCEPT_LOSS : 0) | (s->resumes ? SYNC_RESUMES : 0);
         sync_round_send(c, electorate, &m, true);
     }
     sync_due(c, s->send_us);
@@ -174,6 +197,13 @@ static void prepare_advance(struct cluster *c, const struct sync_record *record)
     sync_entry_promise(c, e, &s->term);
     s->self_ticket = sync_entry_ticket(c, e);
     s->phase = SYNC_WON;
+    if (s->resumes)
+        sync_resume_report(c);
+    /* The voters would deny an outsider, so its term takes the place of their votes. */
+    if (!node_is_primary(c->self) && (s->resumes || sync_accepts_loss(c))) {
+        c->current_epoch = cluster_epoch_max(c) + 1;
+        cluster_self_win(c, c->current_epoch);
+    }
     c->up->term_won(c);
 }
 
@@ -198,12 +228,16 @@ static void term_check(struct cluster *c, const struct sync_record *record)
         s->term.number < cluster_forced_floor(c) || s->incarnation != s->term_incarnation ||
         (as_primary && !node_is_primary(c->self)))
         sync_term_end(c, 0);
+    else if (s->phase == SYNC_LEADING && s->lead.established &&
+             (!on || sync_witnesses_are_lost(c, record)))
+        sync_term_end(c, 0);
     else if (s->phase == SYNC_RESIGNED && c->election.pause != PAUSE_STOPPED)
         sync_term_end(c, 0);
     else if (sync_term_compare(sync_entry_term(e), &s->term) > 0)
         sync_term_superseded(c, sync_entry_term(e), SYNC_DEFER_US);
     else if (s->phase == SYNC_PREPARING &&
-             (on != s->prepared_on || !is_eligible(c) || new_witnesses_are_outdated(c)))
+             (on != s->prepared_on || !is_eligible(c) || new_witnesses_are_outdated(c) ||
+              (on && !s->new_witnesses && sync_witnesses_are_lost(c, record))))
         sync_term_end(c, 0);
 }
 
@@ -211,8 +245,6 @@ void sync_term_advance(struct cluster *c)
 {
     struct sync *s = &c->sync;
     const struct sync_record *record = sync_own_record(c);
-    if (!node_is_primary(c->self))
-        s->accept_loss_until_us = 0;
     if (s->phase != SYNC_IDLE)
         term_check(c, record);
     if (s->phase == SYNC_IDLE && needs_term(c, record != NULL) && is_eligible(c))

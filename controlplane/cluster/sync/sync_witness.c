@@ -32,6 +32,8 @@ static bool grants(const struct cluster *c, const struct cluster_node *sender,
         return sync_term_compare(&m->record.term, &m->term) == 0;
     if (m->flags & SYNC_ACCEPT_LOSS)
         return true;
+    if (m->flags & SYNC_RESUMES)
+        return sync_record_compare(known, &m->record) <= 0;
     /* The remaining checks keep a hopeless candidate from ending the term of another node. */
     if (!known->on)
         return m->flags & SYNC_FIRST;

@@ -465,10 +465,10 @@ static bool mode_allows(struct call *c, const struct migrate *m)
 {
     struct cluster_shared *shared = c->worker->node->cluster;
     const struct cluster_view *view = shared ? cluster_view_get(shared) : NULL;
-    if (m->copy || !view || !view->sync.holds)
+    if (m->copy || !view || !view->sync.strict)
         return true;
-    reply_error(c->reply, "ERR MIGRATE needs the option COPY in a shard with synchronous "
-                          "replication, because moved keys could be lost. Move slots with CLUSTER "
+    reply_error(c->reply, "ERR MIGRATE needs the option COPY in a shard with sync-replication "
+                          "yes, because moved keys could be lost. Move slots with CLUSTER "
                           "MIGRATESLOTS");
     return false;
 }

@@ -248,10 +248,7 @@ static bool breaks_sync(const struct call *c, bool saves)
 {
     struct cluster_shared *cluster = c->worker->node->cluster;
     const struct cluster_view *view = cluster ? cluster_view_get(cluster) : NULL;
-    if (!view)
-        return false;
-    bool leads = view->sync.holds || view->sync.refusal != SYNC_REFUSAL_NONE;
-    return view->sync.acknowledge_as != 0 || (leads && !saves);
+    return view && view->sync.strict && !(view->primary && saves);
 }
 
 void debug_reload(struct call *c)
@@ -266,7 +263,7 @@ void debug_reload(struct call *c)
         return;
     }
     if (breaks_sync(c, saves)) {
-        reply_error(c->reply, "ERR With sync-replication, DEBUG RELOAD is allowed only on a "
+        reply_error(c->reply, "ERR With sync-replication yes, DEBUG RELOAD is allowed only on a "
                               "primary and without NOSAVE");
         return;
     }

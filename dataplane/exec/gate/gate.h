@@ -43,6 +43,9 @@ static inline bool gate_replicates(const struct worker *w)
     return likely_false(w->repl->gated_sync);
 }
 
+/* Returns true if commands that could lose an acknowledged write are refused. */
+bool gate_is_strict(const struct worker *w);
+
 /* ---- the lcore's loop ---- */
 
 void gate_follow_slow(struct worker *w);

@@ -24,6 +24,11 @@ static const char *refusal_text(enum sync_refusal refusal)
            "writes. See CLUSTER SYNC STATUS";
 }
 
+bool gate_is_strict(const struct worker *w)
+{
+    return gate_replicates(w) && w->exec->gate->policy.strict;
+}
+
 const char *gate_write_refusal(const struct worker *w)
 {
     const struct cluster_view *view = cluster_view_get(w->node->cluster);
@@ -98,7 +103,7 @@ struct reply_source gate_source_of(const struct worker *w, const struct command 
 void gate_reveals_keys(struct worker *w)
 {
     struct gate *g = w->exec->gate;
-    if (g->aof == AOF_HOLD_NONE || sync_refuses_reads(g->policy.refusal))
+    if (!gate_holds(w) || sync_refuses_reads(g->policy.refusal))
         return;
     g->touched = repl_depends_on_log(w->repl->log);
     if (g->source.scope == SCOPE_NOTHING)

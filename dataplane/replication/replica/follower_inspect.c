@@ -207,6 +207,16 @@ static enum inspected ping_inspect(struct follower *f, const struct command_hint
     return INSPECTED_DONE;
 }
 
+/* A line of an AOF that is no command, such as a timestamp. */
+static enum inspected annotation_inspect(struct follower *f, const struct command_hint *c)
+{
+    if (f->link->cursor) {
+        copy_cursor_advance(f->link->cursor, f->offset + f->next);
+        copy_cursor_annotate(f->link->cursor, c->argv[0], f->offset + c->offset);
+    }
+    return INSPECTED_DONE;
+}
+
 /* Classifies a command that is neither a write nor SELECT. */
 static enum inspected others_inspect(struct follower *f, const struct command_hint *c)
 {
@@ -231,7 +241,7 @@ static enum inspected others_inspect(struct follower *f, const struct command_hi
     if (c->command)
         return f->foreign ? foreign_inspect(f, c) : INSPECTED_RUN;
     if (argv[0].len > 0 && argv[0].data[0] == '#')
-        return INSPECTED_DONE; /* an AOF timestamp (aof-timestamp-enabled) */
+        return annotation_inspect(f, c);
     follower_fail(f, FOLLOWER_STUCK, "unknown command '%s' in the command stream",
                   LOG_BYTES(argv[0]));
     return INSPECTED_STOP;
