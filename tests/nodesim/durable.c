@@ -21,7 +21,7 @@ void evidence_take(void *evidence)
     struct evidence *e = evidence;
     e->resynced = e->node->resynced;
     e->files_lost = e->node->files_lost;
-    e->members = has(sync) ? votes_members(e->node) : 0;
+    e->members = shards_are_protected() ? votes_members(e->node) : 0;
     each_node (n) {
         struct text *list = &e->synced[n - nodes];
         list->len = 0;
@@ -75,7 +75,8 @@ void durable_check_reply(const struct evidence *e, const struct operation *op)
         return; /* a promoted replica serves reads while it waits for its new base */
     require("reply before the sync", op->node, &e->synced[op->node - nodes], op);
     each_node (n) {
-        if (n == op->node || !(e->members >> (n - nodes) & 1))
+        if (n == op->node || !(e->members >> (n - nodes) & 1) ||
+            op->start_ns < e->promised_since_ns[n - nodes])
             continue;
         situation_note("checked: an in-sync replica");
         require("reply before a member's sync", n, &e->synced[n - nodes], op);

@@ -163,6 +163,14 @@ static void restart(struct server *n, uint64_t ns)
     node_start(n);
 }
 
+static void version_change(struct server *n, uint64_t ns)
+{
+    had_old_nodes = true;
+    n->is_old = !n->is_old;
+    note("%s changes to the %s version", n->name, n->is_old ? "old" : "new");
+    restart(n, ns);
+}
+
 static bool policies_are_equal(void)
 {
     each_node (n) {
@@ -353,7 +361,7 @@ static void clock_drift(struct server *n, uint64_t ns)
 {
     static uint64_t busy_until_ns; /* two concurrent drifts could exceed that */
     struct host *host = n->host;
-    if (!has(sync) || now_ns < busy_until_ns)
+    if (!shards_are_protected() || now_ns < busy_until_ns)
         return;
     busy_until_ns = now_ns + 3 * ns;
     note("%s: the monotonic clock is 4%% fast for %.3f s", n->name, seconds(3 * ns));
@@ -514,6 +522,12 @@ static bool is_replaceable(const struct server *n)
     return node_is_member(n) && plan.replicas > 0;
 }
 
+/* Upgrades come first, so that the shards often get their records back. */
+static bool may_change_version(const struct server *n)
+{
+    return n->is_old || !old_nodes_exist() || below(4) == 0;
+}
+
 static bool may_stop_all(const struct server *n)
 {
     return !has(sync) || has(always);
@@ -529,6 +543,7 @@ static const struct fault {
     {kill_node, F_kill, CRASHES, 2, NULL},
     {power_cut, F_power, CRASHES, 2, NULL},
     {restart, F_restart, CRASHES, 3, NULL},
+    {version_change, F_old_nodes, CRASHES, WEIGHT_MAX, may_change_version},
     {wipe, F_wipe, DESTROYS, 2, NULL},
     {restore, F_restore, DESTROYS, 2, NULL},
     {readdress, F_readdress, CRASHES, 3, NULL},

@@ -13,7 +13,13 @@ struct restart {
     struct text list;   /* in its files */
 };
 
+struct resync {
+    const struct server *replica, *source;
+    uint64_t time_ns;
+};
+
 static uint64_t killed_ns[NODES_MAX]; /* until the node's next start */
+static struct text resyncs;           /* struct resync */
 
 static struct {
     struct text operations; /* struct operation */
@@ -100,6 +106,12 @@ void list_history_note_kill(const struct server *n)
     killed_ns[n - nodes] = now_ns;
 }
 
+void list_history_note_resync(const struct server *replica, const struct server *source)
+{
+    struct resync r = {replica, source, now_ns};
+    text_append(&resyncs, (char *)&r, sizeof(r));
+}
+
 /* Returns true for a plain read whose node was then killed, has started without the last value
  * shown, and has led since. If the append of a lost value was acknowledged, that append fails. */
 static bool has_shown_unwritten(const struct operation *op)
@@ -140,11 +152,52 @@ static bool is_rolled_back(const struct operation *op, const struct server *shar
     return false;
 }
 
-/* A failover excuses only the primary that it has replaced, and a crash only what its files lack.
- */
+static bool has_started_without(const struct server *n, const struct operation *op,
+                                uint64_t before_ns)
+{
+    const struct text *all = &histories[op->tag].restarts;
+    for (size_t i = 0; i < all->len / sizeof(struct restart); i++) {
+        const struct restart *r = (struct restart *)all->data + i;
+        if (r->node == n && r->time_ns > op->start_ns && r->time_ns < before_ns &&
+            !list_contains(&r->list, op))
+            return true;
+    }
+    return false;
+}
+
+/* A replica may give up its copy for that of a source which still has the operation. */
+static bool has_lost(const struct server *n, const struct operation *op)
+{
+    for (size_t i = 0; i < resyncs.len / sizeof(struct resync); i++) {
+        const struct resync *r = (struct resync *)resyncs.data + i;
+        if (r->replica == n && r->time_ns > op->start_ns && r->time_ns > episode_start_ns &&
+            !has_started_without(r->source, op, r->time_ns))
+            return true;
+    }
+    return has_started_without(n, op, NEVER);
+}
+
+/* Each episode begins with all nodes in sync. */
+static bool all_holders_have_lost(const struct operation *op, const struct server *shard)
+{
+    each_node (n) {
+        bool was_member = n == op->node || op->members >> (n - nodes) & 1;
+        bool has_held = op->settled ? n->shard == shard && n->is_listed : was_member;
+        if (has_held && !n->has_moved && !has_lost(n, op))
+            return false;
+    }
+    return true;
+}
+
+/* By default, a write is lost only if every node that stored it has lost it. In an asynchronous
+ * shard, a failover excuses only the primary that it has replaced, and a crash only what its files
+ * lack. */
 static bool is_excused(const struct operation *op, const struct server *shard)
 {
     bool rolled_back = is_rolled_back(op, shard);
+    if (shards_are_protected())
+        return allowed_loss == LOSES_ANYTHING && rolled_back &&
+               (slots_migrate || all_holders_have_lost(op, shard));
     if (allowed_loss == LOSES_ANYTHING && rolled_back)
         return true;
     if (has(reconcile) && op->node->deposed_ns <= op->start_ns)

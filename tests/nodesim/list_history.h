@@ -16,6 +16,7 @@ struct operation {
     enum result result;
     size_t length;  /* of the list afterwards */
     unsigned value; /* the last of that list */
+    unsigned members; /* a bit for each node of the in-sync set at the reply */
     bool confirmed; /* by WAIT, for every replica */
     bool settled;   /* a check has found it on every copy */
     bool forgiven;  /* it precedes a loss that was allowed */
@@ -36,6 +37,8 @@ void list_history_restart(const struct server *n);
 /* Notes that the node is killed now. With aof-write-before-reply, its plain reads may have shown
  * unacknowledged appends that its files lack. */
 void list_history_note_kill(const struct server *n);
+/* Notes that the replica is about to replace its data with the source's. */
+void list_history_note_resync(const struct server *replica, const struct server *source);
 /* Notes that a planned failover has given the node all writes of its shard. Its restarts then
  * excuse nothing, unless it has led in between. */
 void list_history_handover(const struct server *n);

@@ -173,7 +173,7 @@ static void append_follow_up(struct list_client *c, struct client *connection)
         const char *directory = c->op.node->next_directory;
         if (reply_is_good(watched_call(c, connection, &c->op, "SAVE")) && directory == NULL)
             durable_check_claim(&c->evidence, &c->op, true, 0);
-    } else if (kind > 40 && has(sync) && !has(always)) {
+    } else if (kind > 40 && shards_are_protected() && !has(always)) {
         members_check(c);
     }
 }
@@ -204,6 +204,7 @@ static const redisReply *request_run(struct list_client *c, struct server *n, un
         note_traffic("%s: %s: %s", n->name, command, reply_summary(reply));
     if (op->result != DONE)
         return reply;
+    op->members = c->evidence.members;
     if (appends)
         op->length = (size_t)reply->integer / (is_string(tag) ? DIGITS : 1);
     else

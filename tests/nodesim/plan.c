@@ -40,6 +40,7 @@ static uint64_t features_draw(struct rng *rng, const struct plan_request *reques
     common |= BIT(F_audit) | BIT(F_tiny_sizes);
     common |= BIT(F_slow_link) | BIT(F_failed_syncs) | BIT(F_always);
     uint64_t rare = BIT(F_maxmemory) | BIT(F_disk_full) | BIT(F_secret) | BIT(F_churn);
+    rare |= BIT(F_sync) | BIT(F_async) | BIT(F_old_nodes);
     uint64_t costly = BIT(F_commands) | BIT(F_lcores);
     if (!(features & TOPOLOGIES))
         features |= BIT(topology);
@@ -59,7 +60,11 @@ void plan_draw(const struct plan_request *request)
     plan.features = features_draw(&rng, request);
     if (!is_clustered())
         plan.features &= ~(BIT(F_sync) | BIT(F_readdress) | BIT(F_migration) | BIT(F_lose_domain) |
-                           BIT(F_reconcile));
+                           BIT(F_reconcile) | BIT(F_async) | BIT(F_old_nodes));
+    if (request->with & (BIT(F_async) | BIT(F_old_nodes)))
+        plan.features &= ~BIT(F_sync);
+    if (has(sync))
+        plan.features &= ~(BIT(F_async) | BIT(F_old_nodes));
     if (has(hot)) /* its checks do not allow for evictions or half-failed transactions */
         plan.features = (plan.features | BIT(F_lcores)) & ~(BIT(F_maxmemory) | BIT(F_allocations));
     if (!has(aof))

@@ -60,6 +60,8 @@
     X(secret, "the cluster secret is switched on, rotated and switched off") \
     X(churn, "collections grow and shrink, and frozen views are read slowly") \
     X(deletion, "files are deleted or replaced under a running node") \
+    X(async, "sync-replication no; without this and sync, the default") \
+    X(old_nodes, "nodes restart with and without shard records, as in a rolling upgrade") \
     /* Only on request. */ \
     X(hot, "many clients on several lcores use a few keys, with exact checks") \
     X(reconcile, "slotwire cluster reconcile creates, repairs and resizes the cluster")
@@ -89,6 +91,7 @@ extern struct plan plan;
 
 #define has(name) ((plan.features & BIT(F_##name)) != 0)
 #define is_clustered() (has(cluster) || has(site))
+#define has_auto() (is_clustered() && !has(sync) && !has(async))
 #define DATABASES (has(databases) ? 3u : 1u)
 
 /* Fills `plan`. Switching a feature off leaves the other choices as they were. */

@@ -30,8 +30,10 @@ static void resync_check(const struct server *n, const char *line)
 {
     const char *start = strstr(line, "full resync of replica ");
     struct server *replica = start != NULL ? node_at(start + strcspn(start, "1")) : NULL;
-    if (replica != NULL)
+    if (replica != NULL) {
         roles_note_primary(replica, n);
+        list_history_note_resync(replica, n);
+    }
     if (replica != NULL && replica->shard != n->shard)
         fail("a copy of another shard", "%s sends its data to %s", n->name, replica->name);
 }
@@ -127,7 +129,9 @@ static const char *node_problem(struct client *c, struct server *n)
         return "the link to its primary is down";
     if (atoi(reply_field(info, "primary_commands_refused")) != 0)
         fail("a replicated command failed", "on %s", n->name);
-    if (has(sync) && reply_contains(info, "role:slave") && !reply_contains(info, "state:in-sync"))
+    bool is_synchronous = has(sync) || (has_auto() && !old_nodes_exist());
+    if (is_synchronous && reply_contains(info, "role:slave") &&
+        !reply_contains(info, "state:in-sync"))
         return "it is out of sync";
     if (!is_clustered())
         return NULL;
@@ -138,7 +142,7 @@ static const char *node_problem(struct client *c, struct server *n)
     return NULL;
 }
 
-/* Primaries without data wait for an operator if no election can replace them. */
+/* Without a record, primaries without data wait for an operator if no election can replace them. */
 static void data_abandon(const char *setting)
 {
     struct client c = {0};
@@ -157,7 +161,7 @@ static void state_note(void)
             for (char *rest = c.reply->str, *line; (line = strsep(&rest, "\n")) != NULL;)
                 if (strstr(line, "fail") != NULL)
                     note("%s: %s", n->name, line);
-        if (has(sync))
+        if (is_clustered())
             note("%s: %s", n->name, reply_summary(client_call(&c, n->host, "CLUSTER SYNC STATUS")));
     }
     client_close(&c);
@@ -169,7 +173,8 @@ static void service_await(void)
     struct client c = {0};
     uint64_t abandon_ns = now_ns + SERVICE_BOUND_NS / 2;
     uint64_t end_ns = now_ns + SERVICE_BOUND_NS + has(reconcile) * RECONCILE_BOUND_NS;
-    bool may_abandon = is_clustered() && allowed_loss == LOSES_ANYTHING, abandoned = false;
+    bool may_abandon = is_clustered() && allowed_loss == LOSES_ANYTHING && had_old_nodes;
+    bool abandoned = false;
     for (unsigned good = 0; good < (is_clustered() ? 3 : 1); sleep_ns(200 * MS)) {
         const char *problem = NULL, *name = "a write";
         for (struct server *n = nodes; n < nodes + node_count && problem == NULL; n++)
@@ -219,6 +224,7 @@ static void episode_run(unsigned number)
     allowed_loss = LOSES_NOTHING;
     episode_start_ns = now_ns;
     slots_migrate = false;
+    had_old_nodes = old_nodes_exist();
     each_node (n) {
         n->files_replaced = n->resynced = false;
         roles_episode_begin(n);

@@ -123,10 +123,22 @@ static void command_apply(struct parsed *p, const struct slice *words, size_t co
 #undef IS
 }
 
+/* Skips annotations, and takes the number of words. */
+static bool command_begin(struct parsed *p, const struct text *file, size_t *at, size_t *count)
+{
+    for (const char *end; *at < file->len && file->data[*at] == '#'; p->len = *at) {
+        if ((end = memchr(file->data + *at, '\n', file->len - *at)) == NULL ||
+            memchr(file->data + *at, '\0', (size_t)(end - file->data) - *at) != NULL)
+            return false;
+        *at = (size_t)(end + 1 - file->data);
+    }
+    return length_take(file, at, '*', count) && *count > 0;
+}
+
 static void commands_parse(struct parsed *p, const struct text *file)
 {
     static struct text words;
-    for (size_t at = p->len, count, len; length_take(file, &at, '*', &count) && count > 0;) {
+    for (size_t at = p->len, count, len; command_begin(p, file, &at, &count);) {
         for (words.len = 0; words.len < count * sizeof(struct slice);) {
             if (!length_take(file, &at, '$', &len) || at + len + 2 > file->len ||
                 file->data[at + len + 1] != '\n')

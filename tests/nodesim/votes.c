@@ -10,7 +10,7 @@ enum { SYNC_PROMISE = 33, SYNC_STORED = 35, SYNC_GRANTED = 1 };
 
 #define EPOCHS_MAX 1024
 
-/* A line "vars sync-register". All zero: there is none. */
+/* A line "vars sync-register" or "vars shard-register". All zero: there is none. */
 struct shard_register {
     unsigned long promised, term, version;
     char primary[BUS_NAME_SIZE + 1], members[512];
@@ -36,7 +36,7 @@ static struct shard_register register_read(const char *conf, const char *shard)
 {
     struct shard_register r = {0};
     char label[80];
-    snprintf(label, sizeof(label), "sync-register %.40s:", shard);
+    snprintf(label, sizeof(label), "-register %.40s:", shard);
     const char *line = after(conf, label);
     r.promised = strtoul(line, NULL, 10);
     sscanf(line, "%*[^:\n]:%*40s:%lu/%40s:%lu:%*[^:]:%*u:%511[^:]", &r.term, r.primary, &r.version,

@@ -14,13 +14,29 @@
 struct server nodes[NODES_MAX];
 unsigned node_count;
 struct server *leader = nodes;
-bool leader_changes, slots_migrate;
+bool leader_changes, slots_migrate, had_old_nodes;
 uint64_t episode_start_ns;
 enum loss allowed_loss;
 
+bool shards_are_protected(void)
+{
+    return has(sync) || (has_auto() && !had_old_nodes);
+}
+
+bool old_nodes_exist(void)
+{
+    each_node (n) {
+        if (n->is_old)
+            return true;
+    }
+    return false;
+}
+
 void loss_allow(enum loss loss)
 {
-    if (!has(sync) && loss > allowed_loss)
+    if (has(sync) || (loss == LOSES_RECENT && shards_are_protected()))
+        return;
+    if (loss > allowed_loss)
         allowed_loss = loss;
 }
 
@@ -28,8 +44,10 @@ static void cluster_configure(struct text *t, const struct server *n, struct rng
 {
     text_printf(t,
                 "cluster-enabled yes\ncluster-node-timeout %u\ncluster-databases %u\n"
-                "cluster-replica-validity-factor 0\ncluster-allow-replica-migration no\n",
+                "cluster-allow-replica-migration no\n",
                 plan.node_timeout_ms, DATABASES);
+    if (!has_auto())
+        text_printf(t, "cluster-replica-validity-factor 0\n");
     if (has(site))
         text_printf(t, "availability-zone zone-%u\n", n->domain);
     if (has(reconcile))
@@ -38,6 +56,8 @@ static void cluster_configure(struct text *t, const struct server *n, struct rng
         text_printf(t, "cluster-arbiter yes\n");
     else if (has(sync))
         text_printf(t, "sync-replication yes\nmin-sync-replicas %d\n", plan.replicas > 1);
+    else if (has(async))
+        text_printf(t, "sync-replication no\n");
     if (rng_below(rng, 3) == 0)
         text_printf(t, "shutdown-on-sigterm failover\n");
 }
@@ -105,6 +125,7 @@ void node_start(struct server *n)
         "--appendfsync", has(always) ? "always" : "everysec",
         "--maxmemory", n->is_unfit ? "1kb" : n->maxmemory,
         "--maxmemory-policy", n->is_unfit ? "allkeys-lru" : n->policy,
+        "--debug-cluster-epochs-only", n->is_old ? "yes" : "no",
         last[0], last[1], last[2], NULL};
     // clang-format on
     bool has_saved = n->process != NULL && process_status(n->process) == EXIT_SUCCESS &&
@@ -264,6 +285,8 @@ void world_create(void)
         snprintf(n->hostname, sizeof(n->hostname), "node-%u.test", i + 1);
         /* A synchronous node cannot be a cache, and with maxmemory the tool may evict. */
         n->is_unfit = !n->is_listed && !has(sync) && !has(maxmemory) && rng_below(&rng, 2);
+        n->is_old = has(old_nodes) && rng_below(&rng, 4) == 0;
+        had_old_nodes |= n->is_old;
         node_configure(n, &rng);
         node_start(n);
     }

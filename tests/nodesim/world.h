@@ -29,6 +29,7 @@ struct server {
     bool resynced;                    /* in this episode, and its AOF may still lack the new base */
     bool has_loaded;                  /* its files, since it started */
     bool is_arbiter;
+    bool is_old;              /* it starts without shard records, like release 0.6.0 */
     bool is_listed;           /* it is meant to be in the cluster; only reconcile omits nodes */
     bool is_new;              /* it has been outside the cluster in this episode */
     bool is_unfit;            /* a small cache among other nodes, until the operator corrects it */
@@ -51,7 +52,12 @@ extern unsigned node_count;
 extern struct server *leader; /* outside a cluster: the primary */
 extern bool leader_changes;   /* a FAILOVER is running, so `leader` may be a replica */
 extern bool slots_migrate;    /* in this episode */
+extern bool had_old_nodes;    /* in this episode */
 extern uint64_t episode_start_ns;
+
+/* Returns true if every shard's replies wait for its in-sync set throughout this episode. */
+bool shards_are_protected(void);
+bool old_nodes_exist(void);
 
 /* The most that the faults of this episode may lose. list_history.c decides for each operation. */
 enum loss { LOSES_NOTHING, LOSES_RECENT, LOSES_ANYTHING };

@@ -13,10 +13,16 @@ static const char *const uneven[PLACES] = {"A", "B", "C", "a", "a2", "b", "N"};
 static const char *const site[PLACES] = {"A", "B", "a", "b", "b2", "X", "N"};
 #define SITE_VOTERS (1 << 0 | 1 << 2 | 1 << 5) /* A, a and X */
 
+#define IN_EACH_MODE(nodes, shards, voters)                       \
+    {#nodes, nodes, shards, voters, MODE_AUTO},                   \
+        {#nodes "/sync", nodes, shards, voters, MODE_YES},        \
+        {#nodes "/async", nodes, shards, voters, MODE_NO},        \
+        {#nodes "/epochs", nodes, shards, voters, MODE_EPOCHS}
+
 const struct layout layouts[LAYOUTS] = {
-    {"pairs", pairs, 3, 0, false},         {"pairs/sync", pairs, 3, 0, true},
-    {"uneven", uneven, 3, 0, false},       {"uneven/sync", uneven, 3, 0, true},
-    {"site", site, 2, SITE_VOTERS, false}, {"site/sync", site, 2, SITE_VOTERS, true},
+    IN_EACH_MODE(pairs, 3, 0),
+    IN_EACH_MODE(uneven, 3, 0),
+    IN_EACH_MODE(site, 2, SITE_VOTERS),
 };
 
 const char *const known_cases[] = {
@@ -247,7 +253,7 @@ static void choice_expand(struct cut_case *c, const struct choice *choice)
         step_add(c, choice->cuts[1], false);
     if (event.action != DO_wait)
         step_add(c, event, event.action == DO_kill);
-    if (event.action == DO_crash && !c->layout->is_sync)
+    if (event.action == DO_crash && c->layout->mode != MODE_YES)
         step_add(c, (struct step){.action = DO_wipe, .node = event.node}, true);
     if (is_outage(event.action))
         step_add(c, (struct step){.action = DO_start, .node = event.node}, false);

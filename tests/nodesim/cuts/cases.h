@@ -10,6 +10,9 @@
 #define SHARDS_MAX 3
 #define STEPS_MAX 24
 
+/* MODE_EPOCHS is a cluster without shard records, as with Redis or Valkey members. */
+enum mode { MODE_AUTO, MODE_YES, MODE_NO, MODE_EPOCHS };
+
 /* A capital letter is the first primary of a shard, the same small letter is one of its replicas,
  * and X is an arbiter. */
 struct layout {
@@ -17,9 +20,11 @@ struct layout {
     const char *const *nodes; /* PLACES names; the primaries are first, so node I leads shard I */
     unsigned shards;
     unsigned voters; /* a bit for each explicit voter; 0: the primaries vote */
-    bool is_sync;
+    enum mode mode;
 };
-#define LAYOUTS 6
+#define has_records(layout) ((layout)->mode != MODE_EPOCHS)
+#define is_synchronous(layout) ((layout)->mode == MODE_AUTO || (layout)->mode == MODE_YES)
+#define LAYOUTS 12
 extern const struct layout layouts[LAYOUTS];
 #define NO_SHARD SHARDS_MAX
 /* Returns NO_SHARD for an arbiter and for the newcomer. */
@@ -38,7 +43,7 @@ unsigned layout_shard(const struct layout *layout, unsigned node);
     X(kill, 1, "SIGKILL") \
     X(sigterm, 1, "SIGTERM, with shutdown-on-sigterm failover") \
     X(stall, 1, "SIGSTOP") \
-    X(wipe, 1, "deletes the data of a stopped node that does not lead, unless the shard is synchronous") \
+    X(wipe, 1, "deletes the data of a stopped node that does not lead, except with /sync") \
     X(start, 1, "starts or resumes the node") \
     X(failover, 1, "CLUSTER FAILOVER") \
     X(migrate, 2, "moves a slot from the first node's shard to the second's") \
@@ -63,7 +68,8 @@ struct cut_case {
     struct step steps[STEPS_MAX];
 };
 
-/* Cases that have found a fault, or that find a mutant of mutants.py. It ends with NULL. */
+/* Cases that have found a fault, or that find a mutant of mutants.py. Those without a mode also
+ * run with /epochs. It ends with NULL. */
 extern const char *const known_cases[];
 
 /* Returns false if the text is not a case. */

@@ -32,7 +32,9 @@ static const char usage[] =
     "  --list          Print the cases instead of running them.\n"
     "A case is a layout and steps, such as 'pairs/sync bus:A:a+link:B:C crash:A'. The cluster "
     "comes\n"
-    "to rest after each step that no '+' follows. The layouts, each also with /sync:\n"
+    "to rest after each step that no '+' follows. The layouts have the default, or else end in\n"
+    "/sync (sync-replication yes), /async (no) or /epochs (no shard records). With those three,\n"
+    "--sample and --random take a quarter of COUNT.\n"
     "  pairs: A B C a b c, where a is a replica of A\n"
     "  uneven: A B C a a2 b\n"
     "  site: A B a b b2 and the arbiter X, with the voters A, a and X\n"
@@ -106,23 +108,29 @@ static void layout_run(const struct cut_case *first)
     os_run(options.seed, &plan.tuning, scenario);
 }
 
+static uint64_t share_of(const struct layout *layout, uint64_t count)
+{
+    return layout->mode == MODE_AUTO ? count : (count + 3) / 4;
+}
+
 static void generated_select(const struct layout *layout)
 {
     struct rng rng;
     struct cut_case c;
+    uint64_t sample = share_of(layout, options.sample);
     rng_seed(&rng, options.seed * LAYOUTS + (uint64_t)(layout - layouts));
     if (options.cuts_plus_one > 0)
         cases_enumerate(&selected, layout, (unsigned)options.cuts_plus_one - 1, options.kinds);
-    if (options.sample > 0 && options.sample < selected_count) {
-        for (size_t i = 0; i < options.sample; i++) {
+    if (sample > 0 && sample < selected_count) {
+        for (size_t i = 0; i < sample; i++) {
             struct cut_case *drawn = &selected_cases[i + rng_below(&rng, selected_count - i)];
             c = *drawn;
             *drawn = selected_cases[i];
             selected_cases[i] = c;
         }
-        selected.len = options.sample * sizeof(c);
+        selected.len = sample * sizeof(c);
     }
-    for (uint64_t i = 0; i < options.random; i++) {
+    for (uint64_t i = 0; i < share_of(layout, options.random); i++) {
         case_draw(&c, layout, options.kinds, &rng);
         text_append(&selected, (char *)&c, sizeof(c));
     }
@@ -130,8 +138,12 @@ static void generated_select(const struct layout *layout)
 
 static void named_select(const struct layout *layout, const char *const *named)
 {
+    bool are_known = named == known_cases;
     for (struct cut_case c; *named != NULL; named++) {
         CHECK(case_parse(*named, &c));
+        if (are_known && c.layout->mode == MODE_AUTO && layout->mode == MODE_EPOCHS &&
+            c.layout->nodes == layout->nodes)
+            c.layout = layout;
         if (c.layout == layout)
             text_append(&selected, (char *)&c, sizeof(c));
     }

@@ -93,13 +93,13 @@ static bool all_are_secure(void)
 /* The witnesses follow the voters only while the shard's primary reaches enough of both. */
 static bool has_witnesses(unsigned node)
 {
-    return !layout->is_sync || has_majority(reach_direct(node), views[node].witnesses);
+    return !has_records(layout) || has_majority(reach_direct(node), views[node].witnesses);
 }
 
 static unsigned electable_replicas(unsigned shard)
 {
     unsigned primary = leaders[shard], set = shards[shard].copies;
-    if (layout->is_sync) {
+    if (has_records(layout)) {
         set = votes_members(&nodes[primary]);
         each_in (node, set)
             set &= ~((unsigned)(!views[node].is_member || !has_witnesses(node)) << node);
@@ -253,7 +253,7 @@ static bool service_check(unsigned shard)
     if (!all_are_secure() || !has_witnesses(primary) || shard_serves(shard))
         return true;
     /* A synchronous primary first has to remove a replica that it has lost. */
-    uint64_t since_ns = layout->is_sync ? later(secure_ns, step_ns) : secure_ns;
+    uint64_t since_ns = is_synchronous(layout) ? later(secure_ns, step_ns) : secure_ns;
     if (s->handover_ns != 0)
         since_ns = later(since_ns, s->handover_ns + FAILED_HANDOVER_PAUSE_NS);
     problem_set("%s, whose last refusal is: %s", name_of(primary), views[primary].refusal);
@@ -310,7 +310,7 @@ static bool replacement_check(unsigned shard)
 
 void promises_check_obstacles(void)
 {
-    each_in (node, layout->is_sync ? 0 : reach_up()) {
+    each_in (node, layout->mode == MODE_YES ? 0 : reach_up()) {
         if (shard_of[node] == NO_SHARD || views[node].has_lead_obstacle)
             continue;
         unsigned primary = leaders[shard_of[node]];
@@ -382,7 +382,8 @@ const char *cluster_flaw(void)
         if (node == leaders[shard_of[node]]) {
             if (!shard_serves(shard_of[node]))
                 return problem_set("%s does not serve: %s", name_of(node), view->refusal);
-        } else if (!view->is_linked || (layout->is_sync && !view->is_in_sync)) {
+        } else if (!view->is_linked || (is_synchronous(layout) && !view->is_in_sync) ||
+                   (has_records(layout) && !view->is_member)) {
             return problem_set("%s does not replicate, or is out of sync", name_of(node));
         }
     }

@@ -79,7 +79,7 @@ static void node_create(unsigned node)
                 "nic kernel\nbind 0.0.0.0\nprotected-mode no\nmaxclients 200\nlcores 1\nsave \"\"\n"
                 "shutdown-timeout 2\nshutdown-on-sigterm failover\nrepl-diskless-sync-delay 0\n"
                 "repl-timeout 6\nrepl-ping-replica-period 2\ncluster-enabled yes\n"
-                "cluster-replica-validity-factor 0\ncluster-allow-replica-migration no\n"
+                "cluster-allow-replica-migration no\n"
                 "cluster-node-timeout %u\ncluster-manual-failover-timeout %llu\n",
                 plan.node_timeout_ms, MANUAL_TIMEOUT_NS / MS);
     /* Full coverage stops a node as soon as any primary fails, which can hide a second writer. */
@@ -87,8 +87,13 @@ static void node_create(unsigned node)
         text_printf(&t, "cluster-require-full-coverage no\n");
     if (n->is_arbiter)
         text_printf(&t, "cluster-arbiter yes\n");
-    else if (layout->is_sync)
+    else if (layout->mode == MODE_YES)
         text_printf(&t, "sync-replication yes\nmin-sync-replicas 0\n");
+    else if (layout->mode == MODE_NO)
+        text_printf(&t, "sync-replication no\n");
+    if (layout->mode == MODE_EPOCHS)
+        text_printf(&t, "cluster-replica-validity-factor 0\n");
+    n->is_old = layout->mode == MODE_EPOCHS;
     disk_put(n->host, "/slotwire.conf", t.data);
     free(t.data);
     node_count++;
@@ -233,7 +238,7 @@ static bool migration_is_possible(unsigned source, unsigned target)
     return is_possible;
 }
 
-/* Returns true if an asynchronous target has replicas, but reaches no other node of its shard. */
+/* Returns true if a target without a record has replicas, but reaches no other node of its shard. */
 static bool target_is_alone(unsigned target)
 {
     bool has_replica = false, reaches_member = newcomer_shard == shard_of[target];
@@ -242,7 +247,7 @@ static bool target_is_alone(unsigned target)
         has_replica |= entry->is_known && entry->primary == target;
         reaches_member |= shard_of[node] == shard_of[target] && reach_direct(target) >> node & 1;
     }
-    return !layout->is_sync && has_replica && !reaches_member;
+    return !has_records(layout) && has_replica && !reaches_member;
 }
 
 static void migration_start(unsigned from, unsigned to)
@@ -296,7 +301,7 @@ static void step_take(struct step step)
     } else if (step.action == DO_start && is_down) {
         node_return(node);
     } else if (step.action == DO_wipe && is_down && !node_is_running(&nodes[node]) &&
-               !leads(node) && !layout->is_sync) {
+               !leads(node) && layout->mode != MODE_YES) {
         disk_remove(nodes[node].host->disk, "/appendonlydir");
     } else if (is_up &&
                (step.action == DO_crash || step.action == DO_kill || step.action == DO_stall)) {

@@ -123,7 +123,7 @@ static void write_try(unsigned node, struct client *c)
         snprintf(views[node].refusal, sizeof(views[node].refusal), "%s", reply_summary(reply));
         return;
     }
-    if (layout->is_sync && reply->integer <= before)
+    if (is_synchronous(layout) && reply->integer <= before)
         fail("a lost write", "%s counts %lld after %lld", nodes[node].name, reply->integer, before);
     if (reply->integer > acknowledged[shard])
         acknowledged[shard] = reply->integer;
