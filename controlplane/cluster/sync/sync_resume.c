@@ -150,20 +150,23 @@ static bool has_copy(const struct cluster *c, const struct sync_record *record,
            sync_support_of(c, n) != SYNC_UNSUPPORTED;
 }
 
+/* An answer outranks a silence, so that only the best reachable copy offers ACCEPT-LOSS. */
 static const char *obstacle_find(const struct cluster *c, const struct sync_record *record)
 {
     const struct sync_copy ours = own_copy(c, record->shard);
-    const char *obstacle = nullptr;
+    const char *obstacle = nullptr, *silence = nullptr;
     for (uint32_t i = 0; i < c->node_count && !obstacle; i++) {
         const struct cluster_node *n = c->nodes[i];
         if (!has_copy(c, record, n))
             continue;
         bool has_answered = n->sync.copy.round == c->sync.resume.round &&
                             c->now_us - n->sync.copy.answered_us < cluster_timeout_us(c);
-        obstacle =
-            has_answered ? answer_obstacle(c, n, &ours) : silence_obstacle(c, record, n, &ours);
+        if (has_answered)
+            obstacle = answer_obstacle(c, n, &ours);
+        else if (!silence)
+            silence = silence_obstacle(c, record, n, &ours);
     }
-    return obstacle;
+    return obstacle ? obstacle : silence;
 }
 
 /* ---- each step ---- */
