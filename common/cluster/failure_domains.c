@@ -102,8 +102,10 @@ enum shard_fate domain_shard_fate(const struct domain_map *map, uint32_t primary
     uint32_t copies = has_primary, min_replicas = head->min_replicas;
     for (uint32_t i = head->next_member; i != DOMAIN_NONE; i = map->nodes[i].next_member) {
         const struct domain_node *n = &map->nodes[i];
-        if (head->synchronous && !n->in_sync)
+        if (head->has_record && !n->in_sync) {
+            copies += !head->strict && survives(n, lost); /* for min-replicas-to-write */
             continue;
+        }
         /* Any electable replica may win, so the most demanding one counts. */
         if (!survives(head, lost) && survives(n, lost) && n->electable) {
             has_primary = true;
@@ -115,13 +117,14 @@ enum shard_fate domain_shard_fate(const struct domain_map *map, uint32_t primary
     }
     if (!has_primary)
         return SHARD_NO_PRIMARY;
-    if (!head->synchronous)
-        return rejects_writes || copies <= min_replicas ? SHARD_NO_WRITES : SHARD_SERVES;
+    /* Without sync-replication yes, a primary replaces lost witnesses. A replica never does. */
+    bool chooses_witnesses = survives(head, lost) && !head->strict && !map->explicit_voters;
+    bool needs_witnesses = head->has_record && set_changes && !chooses_witnesses;
     /* The witnesses are usually the voters, whose loss is reported only once. */
-    if (set_changes && !witnesses_survive(map, head, lost) && domain_quorum_survives(map, lost))
+    if (needs_witnesses && !witnesses_survive(map, head, lost) && domain_quorum_survives(map, lost))
         return SHARD_NO_WITNESSES;
     if (copies <= min_replicas)
-        return SHARD_FEW_REPLICAS;
+        return head->strict ? SHARD_FEW_REPLICAS : SHARD_NO_WRITES;
     return rejects_writes ? SHARD_NO_WRITES : SHARD_SERVES;
 }
 

@@ -23,8 +23,9 @@ struct domain_node {
     bool rejects_writes;   /* as a primary */
     uint32_t min_replicas; /* that it needs for writes as a primary */
 
-    /* Of a primary whose shard replicates synchronously. */
-    bool synchronous;
+    /* Of a primary whose shard has a record, so that only in-sync replicas are elected. */
+    bool has_record;
+    bool strict;                              /* the record has sync-replication yes */
     uint32_t witness_count;                   /* 0 if the witnesses are not known */
     uint32_t witnesses[DOMAIN_WITNESSES_MAX]; /* indexes; DOMAIN_NONE for an unknown node */
 
@@ -36,6 +37,7 @@ struct domain_node {
 struct domain_map {
     struct domain_node *nodes;
     uint32_t count;
+    bool explicit_voters;                          /* CLUSTER VOTERS SET has listed them */
     uint32_t unknown_voters, unknown_joint_voters; /* not among the nodes, and so lost */
     const char **names;                            /* of the domains, in ascending order */
     uint32_t domain_count;

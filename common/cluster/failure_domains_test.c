@@ -10,7 +10,8 @@
 
 /* A word for each node: its domain's letter, and then P for a primary with slots, or the index of
  * its primary. Further letters: v voter, j voter of the joint set, w witness of node 0, x failed,
- * n not electable, o out of sync, S synchronous, M with a minimum of one replica. */
+ * n not electable, o out of sync, S sync-replication yes, M with a minimum of one replica, A auto,
+ * R auto with min-replicas-to-write 1, E the voters are explicit. */
 static void node_parse(struct domain_map *map, uint32_t index, const char *word)
 {
     static const char *const names[] = {"a", "b", "c", "d"};
@@ -23,8 +24,10 @@ static void node_parse(struct domain_map *map, uint32_t index, const char *word)
     n->works = !strchr(word, 'x');
     n->electable = !strchr(word, 'n');
     n->in_sync = !strchr(word, 'o');
-    n->synchronous = strpbrk(word, "SM");
-    n->min_replicas = strchr(word, 'M') != NULL;
+    n->has_record = strpbrk(word, "SMAR");
+    n->strict = strpbrk(word, "SM");
+    n->min_replicas = strpbrk(word, "MR") != nullptr;
+    map->explicit_voters |= strchr(word, 'E') != nullptr;
     if (strchr(word, 'w'))
         map->nodes[0].witnesses[map->nodes[0].witness_count++] = index;
 }
@@ -105,6 +108,21 @@ static void witnesses_that_are_not_the_voters(void **state)
     assert_string_equal(risks("aPvSw b0vw avw"), "a:Q");
 }
 
+static void only_a_lenient_primary_replaces_its_witnesses(void **state)
+{
+    assert_string_equal(risks("aPvSw b0vw cv bw"), "b:0w");
+    assert_string_equal(risks("aPvAw b0vw cv bw"), "");
+    assert_string_equal(risks("aPvAEw b0vw cv bw"), "b:0w");
+    assert_string_equal(risks("aPvAw b0vw cv aw"), "a:0w");
+}
+
+static void replicas_outside_a_lenient_set(void **state)
+{
+    assert_string_equal(risks("aPvA b0vo cv"), "a:0p");
+    assert_string_equal(risks("aPvR b0v c0von"), "");
+    assert_string_equal(risks("aPvR b0v cv"), "a:0r b:0r");
+}
+
 static void failed_nodes_count_as_lost(void **state)
 {
     assert_string_equal(risks("aPv b0v cvx"), "a:Q b:Q");
@@ -123,6 +141,8 @@ int main(void)
         cmocka_unit_test(only_electable_replicas_count),
         cmocka_unit_test(the_minimum_of_in_sync_replicas),
         cmocka_unit_test(witnesses_that_are_not_the_voters),
+        cmocka_unit_test(only_a_lenient_primary_replaces_its_witnesses),
+        cmocka_unit_test(replicas_outside_a_lenient_set),
         cmocka_unit_test(failed_nodes_count_as_lost),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

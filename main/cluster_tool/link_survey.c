@@ -186,7 +186,7 @@ bool link_survey_advise(const struct link_survey *links, uint32_t head, uint32_t
     bool is_due_to_cuts = has_cut_link(links, primary);
     for (uint32_t i = head; i != DOMAIN_NONE; i = nodes[i].next_member) {
         bool is_electable = i != primary && nodes[i].works && nodes[i].electable &&
-                            (nodes[i].in_sync || !nodes[head].synchronous);
+                            (nodes[i].in_sync || !nodes[head].has_record);
         if (is_electable && reaches_majority(links, i, primary))
             return false;
         is_due_to_cuts |= is_electable && has_cut_link(links, i);

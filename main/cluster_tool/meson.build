@@ -8,7 +8,7 @@ cluster_tool_lib = static_library('cluster_tool',
   'backup_files.c', 'tool_backup.c', 'tool_restore.c', 'tool_cutover.c', 'standby_search.c', 'recovery_advice.c',
   'restore_layout.c', 'slot_advice.c', 'tool_reconcile.c', 'reconcile_roster.c', 'reconcile_observe.c',
   'reconcile_plan.c', 'reconcile_forecast.c', 'reconcile_steps.c', 'reconcile_fitness.c', 'node_fitness.c',
-  'tool_fitness.c', 'reconcile_voters.c',
+  'tool_fitness.c', 'reconcile_voters.c', 'shard_mode.c',
   dependencies: [common_dep, repl_primary_dep, ssl, crypto, dependency('hiredis', include_type: 'system')])
 
 cluster_tool_dep = declare_dependency(include_directories: inc_cluster_tool, link_with: cluster_tool_lib,

@@ -1,5 +1,6 @@
 #include "node_fitness.h"
 #include <inttypes.h>
+#include "check.h"
 
 /* An import starts to evict this fraction below maxmemory (import_memory.c). */
 #define IMPORT_MARGIN_PART 64
@@ -12,7 +13,7 @@
 
 /* A replica without an AOF is better than none, so only a node that is to serve needs one. Another
  * timeout must prevent neither a repair nor the rolling restart that changes it. A replica that
- * is in a synchronous shard already has the mode from the shard's record. */
+ * is in a shard with sync-replication yes already has the mode from the shard's record. */
 static const struct {
     const char *name;
     unsigned parts;
@@ -80,6 +81,8 @@ static enum fault setting_fault(const struct candidacy *c)
     for (enum setting s = 0; s < SETTINGS; s++) {
         uint64_t own = c->node->settings[s], wanted = c->model->settings[s];
         bool differs = own < wanted || (rules[s].must_equal && own != wanted);
+        if (s == SETTING_SYNC_REPLICATION)
+            differs = wanted == SYNC_SETTING_YES && own != wanted;
         if (differs && rules[s].parts & BIT(c->part))
             return FAULT_SETTING + s;
     }
@@ -111,9 +114,11 @@ static void setting_explain(const struct candidacy *c, enum setting s, const cha
                             struct text *text)
 {
     uint64_t own = c->node->settings[s], wanted = c->model->settings[s];
-    if (rules[s].is_flag)
-        text_printf(text, "it has %s %s, but %s has %s", rules[s].name, own ? "yes" : "no", model,
-                    wanted ? "yes" : "no");
+    static const char *const words[] = {
+        [SYNC_SETTING_NO] = "no", [SYNC_SETTING_YES] = "yes", [SYNC_SETTING_AUTO] = "auto"};
+    if (rules[s].is_flag && own < count_of(words) && wanted < count_of(words))
+        text_printf(text, "it has %s %s, but %s has %s", rules[s].name, words[own], model,
+                    words[wanted]);
     else
         text_printf(text, "it has %s %" PRIu64 ", but %s has %" PRIu64, rules[s].name, own, model,
                     wanted);

@@ -25,6 +25,9 @@ enum setting {
     SETTINGS
 };
 
+/* The values of SETTING_SYNC_REPLICATION. Only yes demands the same of other nodes. */
+enum sync_setting { SYNC_SETTING_NO, SYNC_SETTING_YES, SYNC_SETTING_AUTO };
+
 enum eviction { EVICTS_NOTHING, EVICTS_VOLATILE_KEYS, EVICTS_ALL_KEYS };
 
 /* All zero is a node that is fit for every part. */

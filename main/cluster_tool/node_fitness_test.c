@@ -13,18 +13,10 @@ enum { EVICTION = 1, MISMATCH = 2 };
 enum { MEMBER = 1, REPLICA = 2, PRIMARY = 4, RECEIVER = 8, FOLLOWER = 16 };
 enum { HOLDING = REPLICA | PRIMARY | RECEIVER | FOLLOWER, ALL = MEMBER | HOLDING };
 
-#define CACHE(limit)                                      \
-    {                                                     \
-        .maxmemory = (limit), .eviction = EVICTS_ALL_KEYS \
-    }
-#define FILLED_CACHE(limit, used)                                               \
-    {                                                                           \
-        .maxmemory = (limit), .used_bytes = (used), .eviction = EVICTS_ALL_KEYS \
-    }
-#define WITH(setting, value)                                         \
-    {                                                                \
-        .has_settings = true, .settings[SETTING_##setting] = (value) \
-    }
+#define CACHE(limit) {.maxmemory = (limit), .eviction = EVICTS_ALL_KEYS}
+#define FILLED_CACHE(limit, used) \
+    {.maxmemory = (limit), .used_bytes = (used), .eviction = EVICTS_ALL_KEYS}
+#define WITH(setting, value) {.has_settings = true, .settings[SETTING_##setting] = (value)}
 
 static const struct {
     struct node_profile node, model;
@@ -54,6 +46,10 @@ static const struct {
     {WITH(BULK_LEN, 1), WITH(BULK_LEN, 2), 0, PRIMARY | RECEIVER, "proto-max-bulk-len"},
     {WITH(SYNC_REPLICATION, 0), WITH(SYNC_REPLICATION, 1), 0, REPLICA | RECEIVER,
      "sync-replication no"},
+    {WITH(SYNC_REPLICATION, SYNC_SETTING_AUTO), WITH(SYNC_REPLICATION, SYNC_SETTING_YES), 0,
+     REPLICA | RECEIVER, "sync-replication auto, but b has yes"},
+    {WITH(SYNC_REPLICATION, SYNC_SETTING_NO), WITH(SYNC_REPLICATION, SYNC_SETTING_AUTO), 0, 0, ""},
+    {WITH(SYNC_REPLICATION, SYNC_SETTING_YES), WITH(SYNC_REPLICATION, SYNC_SETTING_AUTO), 0, 0, ""},
     {WITH(APPENDONLY, 0), WITH(APPENDONLY, 1), 0, PRIMARY | RECEIVER, "appendonly no"},
     {WITH(NODE_TIMEOUT, 2), WITH(NODE_TIMEOUT, 1), 0, RECEIVER, "cluster-node-timeout"},
     {WITH(TLS_CLUSTER, 1), WITH(TLS_CLUSTER, 0), 0, MEMBER, "tls-cluster yes"},

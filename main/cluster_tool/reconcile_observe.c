@@ -1,8 +1,8 @@
 #include "reconcile_observe.h"
 #include "reconcile_fitness.h"
+#include "shard_mode.h"
 #include "tool_fitness.h"
 
-#define SYNC_MEMBERS_MAX 8
 #define VALKEY_DETACHES_SINCE 9 /* the first version with CLUSTER REPLICATE NO ONE */
 
 void survey_at_reference(struct survey *s, struct tool_options *options, const struct roster *r)
@@ -72,10 +72,11 @@ static bool replica_is_synced(const struct observation *o, uint32_t index)
     if (n->primary == DOMAIN_NONE || !member_shows(m, "master_link_status", "up") ||
         member_shows(m, "aof_has_dataset", "0"))
         return false;
-    const struct domain_node *primary = &o->map.nodes[n->primary];
-    bool set_is_full = member_number(&o->survey.members[n->primary], "sync_replication_replicas") >=
-                       SYNC_MEMBERS_MAX - 1;
-    return n->in_sync || !primary->synchronous || !primary->has_slots || set_is_full;
+    /* If the primary does not answer, the replica's own record counts. */
+    const struct member *primary = &o->survey.members[n->primary];
+    return n->in_sync || !o->map.nodes[n->primary].has_slots ||
+           !member_admits_replica(primary->report.len > 0 ? primary : m,
+                                  o->survey.list.nodes[index].no_failover);
 }
 
 static bool version_is_old(const struct member *m)
@@ -175,7 +176,7 @@ static void shard_describe(struct observation *o, uint32_t index, struct text *p
                     observed_member(o, o->survey.list.myself)->client.name);
         l->is_down = true;
     }
-    l->synchronous |= n->synchronous;
+    l->strict |= n->strict;
     for (uint32_t i = 0; i < n->witness_count; i++)
         if (n->witnesses[i] != DOMAIN_NONE)
             l->nodes[n->witnesses[i]].witness = true;

@@ -28,10 +28,10 @@ struct layout_node {
     bool failed; /* it does not work, and the cluster has confirmed that */
     bool synced; /* it has the data of its role: the primary's, its slots', or none without slots */
     bool electable;
-    bool is_deposed; /* a synchronous primary that is not in its shard's in-sync set */
+    bool is_deposed; /* a primary that is not in its shard's in-sync set */
     bool is_old;     /* its version cannot stop replicating with CLUSTER REPLICATE NO ONE */
     bool voter;      /* in the explicit set */
-    bool witness;    /* of a synchronous shard */
+    bool witness;    /* of a shard's record */
 };
 
 struct layout {
@@ -44,7 +44,8 @@ struct layout {
     bool prune_only;  /* it adds no shards, which a run with an older list might undo meanwhile */
     bool is_down;     /* for another reason than an owner of slots that does not work */
     bool is_complete; /* every listed member answers and agrees, and no slot is moving */
-    bool synchronous, supports_voters, explicit_voters;
+    bool strict;      /* a shard has sync-replication yes */
+    bool supports_voters, explicit_voters;
 };
 
 enum step_kind {

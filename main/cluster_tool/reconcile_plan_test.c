@@ -214,7 +214,7 @@ static void each_case_has_its_steps(void **state)
     for (size_t i = 0; i < sizeof(cases) / sizeof(*cases); i++) {
         layout_begin(cases[i].replicas, cases[i].flags & PRUNE);
         layout.is_complete = !(cases[i].flags & INCOMPLETE);
-        layout.synchronous = cases[i].flags & SYNCHRONOUS;
+        layout.strict = cases[i].flags & SYNCHRONOUS;
         layout.is_down = cases[i].flags & DOWN;
         layout.prune_only = cases[i].flags & PRUNE_ONLY;
         layout_parse(cases[i].layout);
@@ -247,7 +247,7 @@ static unsigned layout_draw(void)
 {
     unsigned domains = 1 + below(DOMAINS_MAX), listed = 0;
     layout_begin(below(3), below(2));
-    layout.synchronous = below(2);
+    layout.strict = below(2);
     for (unsigned shards = 1 + below(5), empty = below(3); shards + empty > 0;) {
         uint32_t primary = layout.count;
         node_add(below(domains), NONE)->slots = shards > 0;

@@ -63,7 +63,7 @@ bool voters_introduce(struct planner *p, unsigned shards)
     if (l->explicit_voters || !l->supports_voters || p->dead != NONE)
         return false;
     bool is_safe = voters_choose(p, VOTERS_LEAST, false);
-    bool needed = has_arbiter || (shards < VOTERS_LEAST && (is_safe || l->synchronous));
+    bool needed = has_arbiter || (shards < VOTERS_LEAST && (is_safe || l->strict));
     return needed && decide(p, STEP_VOTERS, NONE, NONE);
 }
 

@@ -1,6 +1,7 @@
 #include "recovery_advice.h"
 #include <stdlib.h>
 #include <time.h>
+#include "shard_mode.h"
 #include "slot_advice.h"
 
 /* A node refuses to adopt slots that it believes to have another owner than the lost one. */
@@ -56,7 +57,7 @@ static bool adoption_print(const struct survey *s, const struct domain_map *map,
                            const struct tool_client *heir)
 {
     /* A lost shard cannot report its mode. If that differs, CLUSTER FORGET names the remedy. */
-    bool synchronous = member_number(heir_choose(s), "sync_replication_enabled");
+    bool strict = member_is_strict(heir_choose(s));
     const struct listed_node *contact = &s->list.nodes[heir_choose(s) - s->members];
     struct hash_slot_set slots = {0};
     slots_add(&slots, s, NODE_NONE);
@@ -65,7 +66,7 @@ static bool adoption_print(const struct survey *s, const struct domain_map *map,
         if (!is_lost(s, map, head))
             continue;
         adopts = true;
-        if (synchronous) {
+        if (strict) {
             tool_print(
                 "    Start an empty node NEW, and repeat the second command until it succeeds:\n"
                 "    redis-cli -h NEW -e CLUSTER MEET %s %u\n"

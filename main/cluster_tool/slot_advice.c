@@ -2,6 +2,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <time.h>
+#include "shard_mode.h"
 
 #define HANDOVER_MS 1000 /* for the members to agree after a migration that was just completing */
 
@@ -269,8 +270,8 @@ static bool claim_print(const struct claims *claims, struct survey *s, unsigned 
     free(ranges);
     ranges_command_print(&m->client, "CLUSTER DELSLOTSRANGE", &bound);
     ranges_command_print(&m->client, "CLUSTER ADDSLOTSRANGE", &slots);
-    /* Otherwise an earlier owner's claim could still win. A synchronous shard's record bars it. */
-    if (!member_number(m, "sync_replication_enabled"))
+    /* Otherwise an earlier owner's claim could still win. A strict shard's record bars it. */
+    if (!member_is_strict(m))
         tool_print(REDIS_CLI "CLUSTER BUMPEPOCH", m->client.host, m->client.port);
     tool_print("  Loses: the writes to those slots that this node lacks.");
     return true;
@@ -283,7 +284,7 @@ static void uncertainty_print(const struct hash_slot_set *unclaimed)
                "latest data.\n"
                "  Next:  save each primary's keys with 'redis-cli --rdb', and compare them. On the "
                "primary that shall serve a range, run CLUSTER DELSLOTSRANGE if it lists an owner, "
-               "CLUSTER ADDSLOTSRANGE, and without sync-replication, CLUSTER BUMPEPOCH.\n"
+               "CLUSTER ADDSLOTSRANGE, and without sync-replication yes, CLUSTER BUMPEPOCH.\n"
                "  Loses: the other primaries' keys in that range.",
                ranges + 1);
     free(ranges);

@@ -1,5 +1,7 @@
 #include "tool_check.h"
+#include <inttypes.h>
 #include <string.h>
+#include "shard_mode.h"
 #include "slot_advice.h"
 
 static const char *risk_summary(struct domain_risk risk)
@@ -100,6 +102,23 @@ void absent_nodes_print(const struct survey *s)
             tool_print("%s is flagged as failing, and was not checked.", s->members[i].client.name);
 }
 
+void protection_print(const struct survey *s, const struct domain_map *map)
+{
+    for (uint32_t i = 0; i < map->count; i++) {
+        const struct member *m = &s->members[i];
+        if (!map->nodes[i].has_slots)
+            continue;
+        const char *obstacle = member_protection_obstacle(m);
+        uint64_t replicas = member_number(m, "sync_replication_replicas");
+        if (obstacle)
+            tool_print("The shard of %s is not protected against lost writes: %s.", m->client.name,
+                       obstacle);
+        else
+            tool_print("The shard of %s is protected: %" PRIu64 " replica%s in sync.",
+                       m->client.name, replicas, replicas == 1 ? " is" : "s are");
+    }
+}
+
 static void exposure_print(const struct survey *s)
 {
     for (const struct member *m = s->members; m < s->members + s->list.count; m++)
@@ -116,6 +135,7 @@ static enum tool_outcome map_report(struct survey *s, const struct domain_map *m
     for (unsigned slot = 0; slot < SLOTS; slot++)
         unowned += s->list.owners[slot] == NODE_NONE;
     bool survives = domains_print(s, map);
+    protection_print(s, map);
     obstacles_print(s);
     exposure_print(s);
     absent_nodes_print(s);

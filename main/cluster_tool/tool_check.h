@@ -8,6 +8,8 @@ enum tool_outcome tool_check(struct survey *s);
 bool risks_print(const struct survey *s, const struct domain_map *map, uint32_t domain);
 /* Names the nodes that were not asked, because the cluster has flagged them as failing. */
 void absent_nodes_print(const struct survey *s);
+/* Prints for each shard whether its replies wait for a replica, or why they do not. */
+void protection_print(const struct survey *s, const struct domain_map *map);
 /* Prints the obstacles to a failover that the nodes have reported. */
 void obstacles_print(const struct survey *s);
 

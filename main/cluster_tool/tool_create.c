@@ -26,12 +26,13 @@ static bool directives_read(struct creation *c, uint32_t index)
     if (!values && !(client->refused && strstr(client->error, "unknown command")))
         return TOOL_FAIL("%s", client->error);
     if (!values)
-        tool_print("Warning: %s has no CONFIG command, so the plan assumes sync-replication no.",
+        tool_print("Warning: %s has no CONFIG command, so the plan assumes the default "
+                   "sync-replication.",
                    client->name);
-    n->synchronous = strcmp(reply_text(values, "sync-replication"), "yes") == 0;
+    n->has_record = n->strict = strcmp(reply_text(values, "sync-replication"), "yes") == 0;
     uint32_t in_sync = (uint32_t)strtoul(reply_text(values, "min-sync-replicas"), NULL, 10);
     n->min_replicas = (uint32_t)strtoul(reply_text(values, "min-replicas-to-write"), NULL, 10);
-    if (n->synchronous && in_sync > n->min_replicas)
+    if (n->strict && in_sync > n->min_replicas)
         n->min_replicas = in_sync;
     if (c->survey->options->replicas > 0 && reply_text(values, "requirepass")[0] &&
         !reply_text(values, "masterauth")[0])
@@ -106,14 +107,15 @@ static bool quorum_is_safe(const struct domain_map *map)
     return true;
 }
 
-/* Returns false, after printing an error, unless all data nodes agree. */
-static bool mode_get(const struct creation *c, bool *synchronous)
+/* Returns false, after printing an error, unless all data nodes have sync-replication yes or none
+ * has. The other modes may be mixed, as during an upgrade. */
+static bool mode_get(const struct creation *c, bool *strict)
 {
     uint32_t with = DOMAIN_NONE, without = DOMAIN_NONE;
     for (uint32_t i = 0; i < c->map.count; i++)
         if (!c->arbiters[i])
-            *(c->map.nodes[i].synchronous ? &with : &without) = i;
-    *synchronous = with != DOMAIN_NONE;
+            *(c->map.nodes[i].strict ? &with : &without) = i;
+    *strict = with != DOMAIN_NONE;
     return with == DOMAIN_NONE || without == DOMAIN_NONE ||
            TOOL_FAIL("%s has sync-replication yes, but %s does not. Set it on all data nodes or on "
                      "none",
@@ -124,13 +126,14 @@ static bool mode_get(const struct creation *c, bool *synchronous)
  * Valkey nodes from joining. */
 static bool voters_plan(struct creation *c, uint32_t shards)
 {
-    bool synchronous, has_arbiter = c->data_nodes < c->map.count;
-    if (!mode_get(c, &synchronous))
+    bool strict, has_arbiter = c->data_nodes < c->map.count;
+    if (!mode_get(c, &strict))
         return false;
-    bool needed = has_arbiter || (synchronous && shards < SYNC_VOTERS_LEAST);
+    bool needed = has_arbiter || (strict && shards < SYNC_VOTERS_LEAST);
     if (needed && c->old_node)
         return TOOL_FAIL("%s does not support CLUSTER VOTERS, which %s needs", c->old_node,
-                         has_arbiter ? "an arbiter" : "sync-replication with under three shards");
+                         has_arbiter ? "an arbiter"
+                                     : "sync-replication yes with under three shards");
     /* The keeper leaves that choice to the operator, even if the quorum is at risk. */
     bool prefers_primaries = c->survey->options->connect_only || quorum_is_safe(&c->map);
     if (c->old_node || (!needed && prefers_primaries))

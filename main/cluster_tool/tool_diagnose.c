@@ -100,12 +100,22 @@ static void command_print(bool alternative, const struct member *m, const char *
     tool_print("  Loses: %s.", loss);
 }
 
-/* Returns true if an asynchronous replica was following its primary until that was lost. It is then
- * likely to be newer than the primary's files, unless it has missed a slot migration. */
+/* Returns true if the primary, when it restarts, cannot overwrite a more complete copy. Only with
+ * sync-replication yes does that include a replica with cluster-replica-no-failover. */
+static bool compares_copies(const struct shard *shard)
+{
+    const struct domain_node *head = &shard->map->nodes[shard->head];
+    const struct survey *s = shard->survey;
+    bool is_ignored = shard->best && s->list.nodes[shard->best - s->members].no_failover;
+    return head->strict || (head->has_record && !is_ignored);
+}
+
+/* Returns true if a replica that its primary could overwrite was following it until that was lost.
+ * It is then likely to be newer than the primary's files, unless it has missed a slot migration. */
 static bool has_current_replica(const struct shard *shard)
 {
     const struct member *best = shard->best;
-    return !shard->map->nodes[shard->head].synchronous && best && best != shard->primary &&
+    return !compares_copies(shard) && best && best != shard->primary &&
            member_key_count(best) > 0 &&
            !strstr(member_field(best, "cluster_lead_obstacle"), "missed a slot migration") &&
            !member_shows(best, "master_link_down_since_seconds", "-1");
@@ -118,7 +128,7 @@ static void start_print(const struct shard *shard, uint32_t index)
     const char *name = name_of(shard->survey, index);
     if (shard->survey->members[index].report.len > 0)
         return;
-    if (!n->has_slots || n->synchronous || !own.best)
+    if (!n->has_slots || compares_copies(&own) || !own.best)
         tool_print("  Next:  start %s with its files, which loses nothing more.", name);
     else
         tool_print("  %s start %s with its files.\n  Loses: the writes that those files lack, if "
@@ -171,11 +181,51 @@ static void leader_advise(const struct shard *shard)
         start_print(shard, shard->head);
 }
 
+/* Returns the first node of the shard whose sync_replication_reason has this text, or nullptr. */
+static const struct member *copy_with_reason(const struct shard *shard, const char *text)
+{
+    each_copy (i, shard) {
+        const struct member *m = &shard->survey->members[i];
+        if (strstr(member_field(m, "sync_replication_reason"), text))
+            return m;
+    }
+    return nullptr;
+}
+
+/* Returns false unless the shard waits to resume from its most complete copy. Only the most
+ * complete one among the reachable copies reports that it waits for an unreachable node. */
+static bool resume_advise(const struct shard *shard)
+{
+    const struct member *waiting = copy_with_reason(shard, "an unreachable node of the shard");
+    const char *command = waiting ? member_field(waiting, "cluster_lead_override") : "";
+    if (command[0]) {
+        tool_print("  Cause: the shard waits to resume, because an unreachable node may have "
+                   "acknowledged writes that the other copies lack.");
+        starts_print(shard);
+        if (shard->missing == 0)
+            tool_print("  Next:  repair the bus links between its nodes, which loses nothing.");
+        command_print(true, waiting, command,
+                      member_key_count(waiting) == 0
+                          ? "ALL DATA of this shard, because this copy has no keys"
+                          : LOSES_NEWER);
+        tool_print("         " SPLIT_WARNING);
+        tool_print("  Note:  the directive sync-resume-timeout limits this wait.");
+        return true;
+    }
+    if (copy_with_reason(shard, "only a replica that cannot be elected") ||
+        !(copy_with_reason(shard, "positions of the shard's other copies") ||
+          copy_with_reason(shard, "and takes over")))
+        return false;
+    tool_print("  Cause: its nodes are comparing their copies.");
+    tool_print("  Next:  wait. The shard resumes by itself from the most complete copy.");
+    return true;
+}
+
 static void quorum_advise(const struct shard *shard)
 {
     const struct member *best = shard->best;
-    bool empty = member_key_count(best) == 0,
-         synchronous = shard->map->nodes[shard->head].synchronous;
+    const struct domain_node *head = &shard->map->nodes[shard->head];
+    bool empty = member_key_count(best) == 0;
     bool takes_over = !shard->survey->explicit_voters && best != shard->primary;
     bool first = takes_over && has_current_replica(shard);
     tool_print("  Cause: no majority of the voters is running and able to vote.");
@@ -193,11 +243,11 @@ static void quorum_advise(const struct shard *shard)
                   : "the writes that only the unreachable nodes have. Run it once for all shards");
     else if (takes_over && !first)
         command_print(true, best,
-                      synchronous ? "CLUSTER SYNC ACCEPT-LOSS" : "CLUSTER FAILOVER TAKEOVER",
+                      head->strict ? "CLUSTER SYNC ACCEPT-LOSS" : "CLUSTER FAILOVER TAKEOVER",
                       LOSES_NEWER);
     if (takes_over || shard->survey->explicit_voters)
         tool_print("         " SPLIT_WARNING);
-    if (synchronous && shard->missing > 0)
+    if (head->has_record && shard->missing > 0)
         tool_print("  Note:  a copy that was down or cut off may not know that it is out of sync.");
 }
 
@@ -270,10 +320,10 @@ static void shard_advise(const struct shard *shard, const struct link_survey *li
     else if (!has_quorum &&
              (shard->survey->explicit_voters || !member_awaits_replicas(shard->best)))
         quorum_advise(shard);
-    else if (!shard->primary || member_has(shard->primary, "cluster_lead_obstacle"))
-        leader_advise(shard);
-    else
+    else if (shard->primary && !member_has(shard->primary, "cluster_lead_obstacle"))
         primary_advise(shard);
+    else if (!resume_advise(shard))
+        leader_advise(shard);
 }
 
 /* ---- the cluster ---- */
@@ -335,7 +385,10 @@ static bool shard_report(const struct shard *shard, const struct link_survey *li
         shard_advise(shard, links);
         return true;
     }
-    const char *reason = member_field(shard->primary, "sync_replication_reason");
+    /* A shard that cannot have a record is not impaired, and check reports the reason. */
+    const char *reason = member_number(shard->primary, "sync_replication_unavailable")
+                             ? ""
+                             : member_field(shard->primary, "sync_replication_reason");
     uint64_t in_doubt = member_number(shard->primary, "cluster_slots_in_doubt");
     if (reason[0])
         tool_print("The shard of %s is impaired: %s.", name, reason);

@@ -46,7 +46,7 @@ static bool could_take_over(const struct drain *d, uint32_t index, uint32_t prim
 {
     const struct domain_node *nodes = d->map.nodes;
     return stays(d, index) && nodes[index].electable &&
-           (nodes[index].in_sync || !nodes[primary].synchronous) &&
+           (nodes[index].in_sync || !nodes[primary].has_record) &&
            member_shows(&d->survey->members[index], "master_link_status", "up");
 }
 

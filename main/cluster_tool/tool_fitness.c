@@ -19,6 +19,8 @@ static void settings_read(struct member *m)
     for (enum setting s = 0; s < SETTINGS; s++) {
         const char *value = reply_text(values, setting_name(s));
         p->settings[s] = strcmp(value, "yes") == 0 ? 1 : strtoull(value, NULL, 10);
+        if (s == SETTING_SYNC_REPLICATION && strcmp(value, "auto") == 0)
+            p->settings[s] = SYNC_SETTING_AUTO;
     }
     if (p->settings[SETTING_DATABASES] == 0) /* Redis */
         p->settings[SETTING_DATABASES] = 1;

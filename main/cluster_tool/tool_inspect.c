@@ -2,6 +2,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include "shard_mode.h"
 
 /* Concurrent connections. One to each node of a large cluster would exhaust the descriptors. */
 #define CONNECT_BATCH 32
@@ -131,25 +132,26 @@ static uint32_t voters_mark(const struct survey *s, struct domain_map *map, cons
 static void voters_read(const struct survey *s, struct domain_map *map, const char *cluster_info)
 {
     const char *former = info_field(cluster_info, "cluster_voters_former_ids");
+    map->explicit_voters = s->explicit_voters;
     map->unknown_voters =
         voters_mark(s, map, info_field(cluster_info, "cluster_voters_ids"), DOMAIN_VOTER);
     if (former)
         map->unknown_joint_voters = voters_mark(s, map, former, DOMAIN_VOTER_JOINT);
 }
 
-/* Reads the record of a shard from the INFO of one of its nodes. It replaces an earlier one. */
-static void record_read(const struct survey *s, struct domain_map *map, const char *info,
+/* Reads the record of a shard from the report of one of its nodes. It replaces an earlier one. */
+static void record_read(const struct survey *s, struct domain_map *map, const struct member *m,
                         struct domain_node *head)
 {
-    const char *minimum = info_field(info, "sync_replication_min_replicas");
-    const char *members = info_field(info, "sync_replication_members");
-    const char *witnesses = info_field(info, "sync_replication_witnesses");
+    const char *members = member_field(m, "sync_replication_members");
+    const char *witnesses = member_field(m, "sync_replication_witnesses");
     uint32_t index;
-    for (uint32_t i = 0; head->synchronous && i < map->count; i++)
+    for (uint32_t i = 0; head->has_record && i < map->count; i++)
         if (map->nodes[i].primary == (uint32_t)(head - map->nodes))
             map->nodes[i].in_sync = false;
-    head->synchronous = strstr(info, "\nsync_replication_enabled:1") != NULL;
-    head->min_replicas = minimum ? (uint32_t)strtoul(minimum, NULL, 10) : 0;
+    head->has_record = member_has_record(m);
+    head->strict = member_is_strict(m);
+    head->min_replicas = (uint32_t)member_number(m, "sync_replication_min_replicas");
     head->witness_count = 0;
     while (id_next(s, &members, &index))
         if (index != DOMAIN_NONE)
@@ -283,9 +285,9 @@ static bool member_read(struct survey *s, struct domain_map *map, uint32_t index
         strstr(info->str, "\nmaster_sync_in_progress:1"))
         n->electable = false;
     /* The primary's record is the best, but a primary that is read later may be unreachable. */
-    if (head == n || (!head->synchronous && (!head->works || head > n)))
-        record_read(s, map, info->str, head);
-    if (head == n && n->synchronous && n->witness_count == 0)
+    if (head == n || (!head->has_record && (!head->works || head > n)))
+        record_read(s, map, m, head);
+    if (head == n && n->has_record && n->witness_count == 0)
         tool_print("Warning: the version of %s does not report its shard's witnesses, so they are "
                    "not checked.",
                    m->client.name);

@@ -5,11 +5,12 @@
 #include <stdlib.h>
 #include <string.h>
 #include "bus_host.h"
+#include "shard_mode.h"
 #include "text.h"
+#include "tool_check.h"
 #include "tool_create.h"
 
 #define RETRY_MS 100
-#define SYNC_MEMBERS_MAX 8
 
 /* Returns false with the client's error set. */
 typedef bool step_fn(struct creation *c, uint32_t index, struct tool_client *client);
@@ -135,19 +136,45 @@ static bool has_base(struct tool_client *client)
 
 static bool replicates(struct creation *c, uint32_t index, struct tool_client *client)
 {
-    const struct domain_node *n = &c->map.nodes[index];
-    uint32_t members = 0;
-    if (n->primary == DOMAIN_NONE)
-        return !n->synchronous || shows(client, "INFO replication", "sync_replication_stopped:0",
-                                        "does not serve; see CLUSTER SYNC STATUS");
-    for (uint32_t i = n->primary; i != DOMAIN_NONE; i = c->map.nodes[i].next_member)
-        members++;
-    return shows(client, "INFO replication", "master_link_status:up",
-                 "has no link to its primary; see its log") &&
-           has_base(client) &&
-           (!n->synchronous || members > SYNC_MEMBERS_MAX ||
-            shows(client, "INFO replication", "sync_replication_state:in-sync",
-                  "has not joined the in-sync set; see CLUSTER SYNC STATUS"));
+    return c->map.nodes[index].primary == DOMAIN_NONE ||
+           (shows(client, "INFO replication", "master_link_status:up",
+                  "has no link to its primary; see its log") &&
+            has_base(client));
+}
+
+static bool serves(struct creation *c, uint32_t index, struct tool_client *client)
+{
+    struct member *m = &c->survey->members[index];
+    if (!c->map.nodes[index].has_slots)
+        return true;
+    if (!member_refresh(m))
+        return false;
+    if (member_number(m, "sync_replication_stopped"))
+        return not_yet(client, "does not serve; see CLUSTER SYNC STATUS");
+    return !member_awaits_record(m) ||
+           not_yet(client, "has not started synchronous replication; see CLUSTER SYNC STATUS");
+}
+
+/* The primary is asked each time, because it closes its record if a replica runs an old version. */
+static bool is_in_sync(struct creation *c, uint32_t index, struct tool_client *client)
+{
+    const struct listed_node *node = &c->survey->list.nodes[index];
+    if (c->map.nodes[index].primary == DOMAIN_NONE)
+        return true;
+    struct member *m = &c->survey->members[index];
+    struct member *primary = &c->survey->members[c->map.nodes[index].primary];
+    if (!member_refresh(primary)) {
+        memcpy(client->error, primary->client.error, sizeof(client->error));
+        return false;
+    }
+    bool is_listed = strstr(member_field(primary, "sync_replication_members"), node->id);
+    if (!is_listed && !member_admits_replica(primary, node->no_failover))
+        return true;
+    if (!member_refresh(m))
+        return false;
+    return (is_listed && member_number(m, "sync_replication_member") &&
+            !member_shows(m, "sync_replication_state", "out-of-sync")) ||
+           not_yet(client, "has not joined the in-sync set; see CLUSTER SYNC STATUS");
 }
 
 static bool is_ready(struct creation *c, uint32_t index, struct tool_client *client)
@@ -187,6 +214,8 @@ bool tool_join(struct creation *c)
         {NULL, replicate, true},
         {NULL, voters_set, true},
         {"Waiting for the nodes to agree and for the replicas to synchronize.", is_ready, true},
+        {NULL, serves, true},
+        {NULL, is_in_sync, true},
     };
     for (size_t i = 0; i < sizeof(phases) / sizeof(*phases); i++) {
         if (phases[i].title)
@@ -194,6 +223,7 @@ bool tool_join(struct creation *c)
         if (!phase_run(c, phases[i].step, phases[i].retries))
             return TOOL_FAIL("The cluster is incomplete. Run the same command again to continue");
     }
+    protection_print(c->survey, &c->map);
     tool_print("The cluster is ready.");
     return true;
 }

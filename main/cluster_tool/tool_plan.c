@@ -8,7 +8,8 @@
 
 #define RANGES_SHOWN 4
 #define CELL_SIZE 80
-/* With fewer primaries, synchronous replication keeps the drained ones as its witnesses. */
+/* With fewer primaries, sync-replication yes keeps the drained ones as its witnesses, and auto
+ * becomes asynchronous. */
 #define WITNESSES_MIN 3
 
 static const char *name_of(const struct survey *s, unsigned index)
@@ -124,13 +125,21 @@ static bool witnesses_check(const struct survey *s, const struct slot_plan *plan
     unsigned left = witnesses_count(s, plan->owners);
     if (s->explicit_voters || left >= WITNESSES_MIN || left >= witnesses_count(s, s->list.owners))
         return true;
-    for (unsigned i = 0; i < s->list.count; i++)
-        if (s->members[i].synchronous)
+    bool is_protected = false;
+    for (unsigned i = 0; i < s->list.count; i++) {
+        is_protected |= s->members[i].synchronous;
+        if (s->members[i].strict)
             return TOOL_FAIL(
                 "%s uses synchronous replication, which needs %d slotwire primaries with "
                 "slots as witnesses, and the plan leaves %u. Add another shard first, or run "
-                "'CONFIG SET sync-replication no' on every primary and then on the replicas",
-                name_of(s, i), WITNESSES_MIN, left);
+                "'CONFIG SET sync-replication %s' on every primary and then on the replicas",
+                name_of(s, i), WITNESSES_MIN, left, s->members[i].has_auto ? "auto" : "no");
+    }
+    if (is_protected)
+        tool_print("Warning: the plan leaves fewer than %d slotwire primaries with slots, so "
+                   "replication becomes asynchronous. To prevent that, first list the voters with "
+                   "CLUSTER VOTERS SET.",
+                   WITNESSES_MIN);
     return true;
 }
 

@@ -349,8 +349,11 @@ static enum health member_check(struct survey *s, unsigned index, char *reason)
         return VERDICT(UNSETTLED, reason, "%s reports that the cluster is down", c->name);
     if (!(info = client_info(c)))
         return VERDICT(BROKEN, reason, "%s", c->error);
-    s->members[index].can_witness = strstr(info->str, "\nsync_replication_enabled:") != NULL;
-    s->members[index].synchronous = strstr(info->str, "\nsync_replication_enabled:1") != NULL;
+    struct member *m = &s->members[index];
+    m->can_witness = strstr(info->str, "\nsync_replication_enabled:") != nullptr;
+    m->has_auto = strstr(info->str, "\nsync_replication_mode:") != nullptr;
+    m->synchronous = strstr(info->str, "\nsync_replication_enabled:1") != nullptr;
+    m->strict = m->synchronous && !strstr(info->str, "\nsync_replication_mode:auto");
     return HEALTHY;
 }
 

@@ -12,7 +12,9 @@ struct member {
     bool usable;      /* a primary that is neither failing nor an arbiter */
     bool migrates;    /* it has CLUSTER MIGRATESLOTS */
     bool can_witness; /* it supports synchronous replication */
-    bool synchronous; /* its shard has that mode on */
+    bool synchronous; /* its replies wait for the in-sync set */
+    bool strict;      /* and its shard has sync-replication yes */
+    bool has_auto;    /* it supports sync-replication auto */
     unsigned replicas;
     char zone[ZONE_SIZE];  /* for check and create; empty if unknown */
     const char *unseen_by; /* for check: a member that suspects or lacks it, or NULL */

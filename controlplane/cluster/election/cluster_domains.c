@@ -50,7 +50,8 @@ static void record_take(const struct cluster *c, const struct cluster_node *n,
     out->electable = !node_has(n, BUS_NODE_NOFAILOVER); /* membership proves more than an offset */
     if (!out->has_slots)
         return;
-    out->synchronous = true;
+    out->has_record = true;
+    out->strict = sync_record_is_strict(record);
     out->min_replicas = record->minimum;
     out->witness_count = record->witnesses.count;
     for (uint32_t i = 0; i < record->witnesses.count; i++)
@@ -100,6 +101,7 @@ bool cluster_domains_map(const struct cluster *c, struct domain_map *map)
     }
     readiness_take(c, &map->nodes[index_of(c, c->self->id)]);
     const struct voter_record *record = cluster_voters(c);
+    map->explicit_voters = cluster_voters_explicit(c);
     map->unknown_voters = voters_mark(c, map, &record->voters, DOMAIN_VOTER);
     if (record->kind == VOTERS_JOINT)
         map->unknown_joint_voters = voters_mark(c, map, &record->former, DOMAIN_VOTER_JOINT);
