@@ -7,6 +7,7 @@
 #include "reserve.h"
 #include "slot_jobs.h"
 #include "sync_slots.h"
+#include "sync.h"
 #include "sync_status.h"
 
 /* ---- MIGRATESLOTS ---- */
@@ -186,6 +187,10 @@ void admin_cancelslotmigrations(struct cluster *c, const struct cluster_admin *a
         return;
     }
     if (force && cluster_sync_on(c) && handover_in_doubt(c)) {
+        if (!cluster_sync_is_strict(c) && sync_leads(c) && !sync_accept_loss(c)) {
+            cluster_admin_ok_settled(c, admin);
+            return;
+        }
         cluster_admin_error(c, admin,
                             "The target may have answered writes with synchronous replication. "
                             "Bring its shard back, or run CLUSTER SYNC ACCEPT-LOSS on this node");

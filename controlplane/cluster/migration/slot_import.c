@@ -32,19 +32,19 @@ static void fail(struct cluster *c, struct slot_job *job, const char *message)
     decide(c, job, JOB_FAILED, message);
 }
 
-/* Returns an error if this node would have the only copy of the keys, although a replica without
- * them could return and be elected. Otherwise returns NULL. */
+/* Returns an error if this node has replicas but would have the only copy of the keys, otherwise
+ * NULL. With sync-replication yes, min-sync-replicas decides that. */
 static const char *replicas_obstacle(const struct cluster *c, const struct slot_job *job)
 {
     const struct cluster_node *n;
     bool failed = false, cut = false;
     for (uint32_t i = 0; (n = cluster_replica_next(c, c->self, &i));) {
-        if (!absent_is_missed(c, n))
+        if (!absent_is_missed(c, n) || sync_is_member(c, n))
             return NULL;
         cut |= !node_has(n, HANDOVER_EXCUSED);
         failed |= !node_has(n, BUS_NODE_NOADDR);
     }
-    if (!failed || c->config.import_alone || sync_applies(c))
+    if (!failed || c->config.import_alone || cluster_sync_is_strict(c))
         return NULL;
     /* A link may return before the job needs it. Once the slots are requested, the replicas have
      * the keys, and a grant that is in flight would bar them although the job had failed. */

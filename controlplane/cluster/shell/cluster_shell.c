@@ -346,6 +346,8 @@ void cluster_shell_standing_tell(struct cluster_shell *s, uint64_t now_us)
     const struct cluster_replication old = s->standing;
     s->standing = repl_shell_standing(s->replication);
     sync_shell_standing(s, &s->standing);
+    if (s->standing.link_up && !old.link_up)
+        s->sync.review_us = 0; /* the replica needs an incarnation to join the in-sync set */
     if (s->standing.link_up == old.link_up && s->standing.synced == old.synced &&
         s->standing.loading == old.loading && s->standing.restored == old.restored &&
         s->standing.incarnation == old.incarnation && s->standing.shuts_down == old.shuts_down &&

@@ -55,7 +55,9 @@ void sync_shell_standing(const struct cluster_shell *s, struct cluster_replicati
     standing->loaded_progress = inc->loaded_position;
     standing->loaded_offset = inc->loaded_offset;
     standing->copy = copy_tracker_get(s->host.copy, files.log_end);
-    standing->appointed = s->sync.appointed;
+    bool serves_empty = config_get()->empty_primary_restart != 0;
+    standing->appointed =
+        s->sync.appointed || (serves_empty && s->host.key_count(s->host.arg) == 0);
     standing->started = s->sync.started;
     standing->graceful = inc->graceful;
     standing->files_touched = inc->touched;
@@ -212,8 +214,6 @@ static void resume(struct cluster_shell *s, const char *replid, int64_t offset)
                                           .offset = offset};
     bool resumed = incarnation_resume(&s->sync.incarnation, &data);
     const char *conflict = cluster_settings_sync_conflict(config);
-    /* empty-primary-restart serve */
-    s->sync.appointed |= config->empty_primary_restart != 0 && s->host.key_count(s->host.arg) == 0;
     if (!cluster_sync_on(s->cluster))
         return;
     if (conflict != NULL && cluster_sync_is_strict(s->cluster))

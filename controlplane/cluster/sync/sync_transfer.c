@@ -110,6 +110,13 @@ void sync_seize_take(struct cluster *c, struct cluster_node *sender, const struc
     }
 }
 
+void sync_transfer_reclaim(struct cluster *c, const char *shard, const uint8_t *slots)
+{
+    const struct sync_record *record = cluster_sync_record(c, shard);
+    if (sync_record_is_lenient(record) && slots_common(record->slots, slots) < SLOTS)
+        sync_record_void(c, record, "the operator has forgotten its nodes");
+}
+
 /* ---- the slots of a replaced primary ---- */
 
 void sync_transfer_bequeath(struct cluster *c, const struct cluster_node *successor)

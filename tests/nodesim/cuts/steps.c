@@ -238,16 +238,18 @@ static bool migration_is_possible(unsigned source, unsigned target)
     return is_possible;
 }
 
-/* Returns true if a target without a record has replicas, but reaches no other node of its shard. */
+/* Returns true if a target without sync-replication yes has replicas, but reaches no other node of its shard. */
 static bool target_is_alone(unsigned target)
 {
     bool has_replica = false, reaches_member = newcomer_shard == shard_of[target];
     each_in (node, ~(1u << target)) {
         const struct entry *entry = &views[target].entries[node];
         has_replica |= entry->is_known && entry->primary == target;
-        reaches_member |= shard_of[node] == shard_of[target] && reach_direct(target) >> node & 1;
+        bool may_be_in_sync = has_records(layout) && reach_replicates(node, target);
+        reaches_member |= shard_of[node] == shard_of[target] &&
+                          (reach_direct(target) >> node & 1 || may_be_in_sync);
     }
-    return !has_records(layout) && has_replica && !reaches_member;
+    return layout->mode != MODE_YES && has_replica && !reaches_member;
 }
 
 static void migration_start(unsigned from, unsigned to)
