@@ -3,6 +3,7 @@ import binascii
 import contextlib
 import os
 import pathlib
+import re
 import signal
 import subprocess
 import sys
@@ -13,6 +14,7 @@ from tests.lib.resp import Client, Closed, Error
 from tests.lib.stock import open_bus_options
 
 SLOTS = 16384
+JOIN_S = 1.5  # for a linked replica to join the in-sync set
 STOCK_IP = "10.77.0.254"
 ROOT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..")
 BINARY = os.environ.get("SLOTWIRE_BINARY") or os.path.join(
@@ -291,9 +293,17 @@ def all_ok(nodes, seconds=20):
 
 
 def await_link(replica):
-    """Waits for the end of a resync. While a replica loads, it rejects most commands, including CLUSTER FAILOVER."""
-    within(60, "%r is linked to its primary" % replica,
-           lambda: b"master_link_status:up" in replica.call("INFO", "replication"))
+    """Waits for the end of a resync. While a replica loads, it rejects most commands, including CLUSTER FAILOVER.
+
+    By default it can be elected only a moment later, when it has joined the in-sync set. Some replicas never do, so that
+    wait is short and cannot fail."""
+    def info():
+        return replica.call("INFO", "replication")
+
+    within(60, "%r is linked to its primary" % replica, lambda: b"master_link_status:up" in info())
+    deadline = time.monotonic() + JOIN_S
+    while re.search(rb"sync_replication_mode:auto.*_state:out-of-sync", info(), re.S) and time.monotonic() < deadline:
+        time.sleep(0.02)
 
 
 def promote(replica, *options):

@@ -9,6 +9,7 @@ from tests.lib.cluster_cli import run
 NODES = list(itertools.takewhile(lambda node: node.file("slotwire.conf").exists(), map(Ours, itertools.count(1))))
 SYNC = "sync-replication yes", "min-sync-replicas 0"
 DURABLE = *SYNC, "appendonly yes", "appendfsync always"
+EPOCHS_ONLY = "debug-cluster-epochs-only yes"  # like a cluster with Redis or Valkey members
 BASE = {node: node.file("slotwire.conf").read_text() for node in NODES}
 
 

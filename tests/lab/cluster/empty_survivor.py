@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""CLUSTER VOTERS ACCEPT-LOSS when the survivor is an asynchronous primary that has restarted empty, and is therefore
+"""CLUSTER VOTERS ACCEPT-LOSS when the survivor is a primary without a record that has restarted empty, and is therefore
 silent on the bus. The command is refused on any node until the operator adds EMPTY."""
 from tests.lib.cluster import Ours, all_ok, await_link, end_with, expect, within
 from tests.lib.cluster_cli import AT_RISK, await_run

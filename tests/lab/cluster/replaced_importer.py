@@ -11,7 +11,7 @@ from tests.lib.cluster import Ours, all_agree, all_ok, end_with, expect, key_slo
 from tests.lib.cluster_cli import run
 from tests.lib.lasting_cuts import follows, is_primary
 from tests.lib.shard_writer import tag_in
-from tests.lib.sync import await_in_sync
+from tests.lib.sync import await_in_sync, status
 
 NODES = FIRST, SOURCE, THIRD, SPARE = [Ours(i) for i in (1, 2, 3, 4)]
 KEY = b"{%s}" % tag_in(0, 5000)
@@ -44,13 +44,19 @@ def replace_during_import(old, new):
     return value
 
 
+def importer(old, new):
+    """With a record, the replaced primary leaves the imported slot to its successor."""
+    return new if status(new)["enabled"] == "1" else old
+
+
 def await_successor(old, new, value):
     def agree():
         return all(slot_owners(node, NODES)[key_slot(KEY)] is new for node in NODES)
 
     within(PATIENCE_S, "all nodes name the successor", agree)
     within(PATIENCE_S, "the successor has kept its write", lambda: new.call("GET", KEY) == value)
-    expect("the owner of the imported slot", slot_owners(old, NODES)[SLOT], old)
+    within(PATIENCE_S, "the imported slot has its owner",
+           lambda: all(slot_owners(node, NODES)[SLOT] is importer(old, new) for node in NODES))
 
 
 def healed(old, new):
@@ -121,7 +127,7 @@ def main():
             prepare(old, new)
             case(old, new)
             all_agree(NODES, PATIENCE_S)
-            move_slot(old, SOURCE)
+            move_slot(importer(old, new), SOURCE)
             all_agree(NODES, PATIENCE_S)
             expect("the successor's role", is_primary(new), True)
             old, new = new, old

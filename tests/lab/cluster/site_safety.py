@@ -78,6 +78,7 @@ def restart_across_cut():
     nodes = site(*DURABLE, shards=3)
     restarted, other = (next(filter(is_primary, nodes[side:6:2])) for side in (0, 1))
     with partition.dropping("cut", [([1, 3, 5], [2, 4, 6]), ([2, 4, 6], [1, 3, 5])]):
+        expect("FLUSHALL, which removes the replica from the set", restarted.call("FLUSHALL"), b"OK")
         time.sleep(4)
         restarted.kill()
         await_reply(other, b"cluster_state:fail", "CLUSTER", "INFO")

@@ -6,7 +6,7 @@ import time
 from tests.lib.cluster import expect, key_slot, ok, within
 from tests.lib.cluster_cli import AT_RISK, run
 from tests.lib.held import CLOSED, HELD, all_answered, all_held, disk, field, prepared, reply, send
-from tests.lib.sites import DURABLE, await_reply, is_primary, run_cases, site
+from tests.lib.sites import DURABLE, EPOCHS_ONLY, await_reply, is_primary, run_cases, site
 
 ALWAYS = "appendonly yes", "appendfsync always"
 NODE_TIMEOUT = 2
@@ -119,7 +119,7 @@ def moving_slot():
 
 def successor_without_base():
     """A replica whose AOF lacks its full resync reports that, and a manual failover waits for the base."""
-    primary, replica = pair(*ALWAYS, "repl-backlog-size 16kb")
+    primary, replica = pair(*ALWAYS, "repl-backlog-size 16kb", EPOCHS_ONLY)  # a member would sync before the resync
     replica.kill()
     ok(primary, "SET", "k", "new")
     primary.lab("pause")
@@ -148,7 +148,7 @@ def table_requests(rows, key):
 
 def command_table():
     """During a stall, no command stops the reads of another slot, and only those that show data wait."""
-    primary, replica = pair(*ALWAYS, "cluster-replica-no-failover yes")
+    primary, replica = pair(*ALWAYS, "cluster-replica-no-failover yes", "sync-replication no")
     requests = list(table_requests(primary.call("COMMAND"), "calm"))
     waiting = set()
     with disk(primary, "hang_syncs"):
