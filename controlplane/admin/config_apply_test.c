@@ -441,11 +441,11 @@ static void test_sync_replication_is_refused_where_it_cannot_hold(void **state)
     config_give(config, "maxmemory-policy", "volatile-lru");
     assert_true(config_apply_test(config, err)); /* without a limit nothing is evicted */
     config_give(config, "maxmemory", "1gb");
-    expect_start_refused(config, "sync-replication needs maxmemory-policy noeviction");
+    expect_start_refused(config, "sync-replication yes needs maxmemory-policy noeviction");
     config_give(config, "maxmemory-policy", "noeviction");
     assert_true(config_apply_test(config, err));
     config_give(config, "replica-read-only", "no");
-    expect_start_refused(config, "sync-replication needs replica-read-only yes");
+    expect_start_refused(config, "sync-replication yes needs replica-read-only yes");
     config_free(config);
 }
 

@@ -44,7 +44,7 @@ endif
 
 # States in a network in virtual time, for tests here and elsewhere.
 cluster_test_lib = static_library('cluster_test', 'testing/cluster_test_net.c', 'testing/cluster_test_story.c',
-  'testing/cluster_test_trace.c', 'testing/cluster_test_wire.c',
+  'testing/cluster_test_faults.c', 'testing/cluster_test_trace.c', 'testing/cluster_test_wire.c',
   dependencies: cluster_dep, build_by_default: false)
 
 if cmocka.found()

@@ -220,14 +220,14 @@ static void a_drained_shard_completes_its_import(void **state)
 static void commands_cannot_reassign_a_listed_slot(void **state)
 {
     (void)state;
-    const char *why = "Slot 0 belongs to a shard with synchronous replication";
+    const char *why = "Slot 0 belongs to a shard with sync-replication yes";
     test_net_keys(net, 0, 1, 0);
     REFUSED(0, why, "flushslots");
     shard_crash();
     configure(SPARE, false);
     spare_joins();
     REFUSED(SPARE, why, "addslotsrange 0 %d", LAST_OF_0);
-    REFUSED(SPARE, "reassigned in a shard with synchronous replication", "setslot 0 node %s",
+    REFUSED(SPARE, "reassigned in a shard with sync-replication yes", "setslot 0 node %s",
             ids[SPARE]);
     REFUSED(1, why, "setslot 0 node %s", ids[2]);
     REFUSED(4, why, "delslots 0");
@@ -240,7 +240,7 @@ static void setslot_cannot_return_a_slot_to_a_replaced_primary(void **state)
     (void)state;
     test_net_crash(net, 0);
     AWAIT(5000, serves(3, 0) && test_net_owner(net, 1, 0) == 3);
-    REFUSED(1, "belongs to a shard with synchronous replication", "setslot 0 node %s", ids[0]);
+    REFUSED(1, "belongs to a shard with sync-replication yes", "setslot 0 node %s", ids[0]);
     assert_int_equal(test_net_owner(net, 1, 0), 3);
 }
 
@@ -491,8 +491,6 @@ int main(void)
         TEST(a_reset_primary_is_replaced),
         TEST(a_moved_replica_keeps_its_data_until_its_primary_confirms),
         TEST(reset_needs_a_primary_with_a_term),
-        TEST(an_added_slot_survives_a_crash),
-        TEST(two_shards_never_serve_an_added_slot),
         TEST(deleted_keys_are_logged_in_either_mode),
         TEST(a_new_node_replaces_a_lost_shard),
         TEST(a_lost_majority_is_replaced),
@@ -501,5 +499,11 @@ int main(void)
         cmocka_unit_test_teardown(touched_files_yield_but_remain_valid, end),
         TEST(a_node_without_its_nodes_conf_serves_no_old_keys),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    /* These begin with a slot that is deleted on each node. */
+    const struct CMUnitTest without_records[] = {
+        TEST(an_added_slot_survives_a_crash),
+        TEST(two_shards_never_serve_an_added_slot),
+    };
+    int failed = TEST_NET_RUN_BOTH(tests);
+    return failed + cmocka_run_group_tests(without_records, test_net_use_epochs_only, NULL);
 }

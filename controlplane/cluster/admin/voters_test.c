@@ -188,6 +188,7 @@ static void fragility_count(void *ctx, unsigned node, const struct cluster_actio
 static void set_that_tolerates_no_failure_is_reported(void **state)
 {
     static unsigned warnings;
+    warnings = 0;
     test_net_watch_actions(net, fragility_count, &warnings);
     site_set();
     SHOWS(PRIMARY, "cluster_voters_reason:\r\n", "info");
@@ -257,7 +258,7 @@ static void one_shard_fails_over(void **state)
     site_set();
     test_net_run(net, 2000);
     assert_true(serves(PRIMARY));
-    SHOWS(PRIMARY, "Set sync-replication no first", "voters implicit");
+    SHOWS(PRIMARY, "Set sync-replication auto first", "voters implicit");
     test_net_crash(net, PRIMARY);
     test_net_run(net, 1500);
     assert_true(serves(REPLICA));
@@ -504,6 +505,7 @@ static bool primary_answers_once(void *ctx, unsigned from, unsigned to, const st
 static void late_survivor_does_not_outrank_its_successor(void **state)
 {
     static bool answered;
+    answered = false;
     spare_join();
     OK(PRIMARY, "voters set %s", id(ARBITER));
     test_net_crash(net, ARBITER);
@@ -567,6 +569,7 @@ static void pause_note(void *ctx, unsigned node, const struct cluster_action *ac
 static void primary_without_a_vote_waits_for_a_late_winner(void **state)
 {
     static bool resumed;
+    resumed = false;
     OK(PRIMARY, "voters set %s", id(ARBITER));
     test_net_disk(net, ARBITER, 20000, true);
     test_net_watch_actions(net, pause_note, &resumed);
@@ -700,8 +703,6 @@ int main(void)
         SITE(only_copy_is_preferred_to_an_empty_primary),
         SITE(operator_chooses_among_several_copies),
         SITE(survivor_that_never_fails_over_by_itself_resumes),
-        SITE(silent_primary_cannot_force_a_healthy_cluster),
-        SITE(own_stall_does_not_make_the_others_lost),
         SITE(late_survivor_does_not_outrank_its_successor),
         SITE(voter_without_an_address_fails_after_a_restart),
         SITE(reused_node_does_not_impose_its_voters),
@@ -713,5 +714,11 @@ int main(void)
         SITE(file_allows_a_rollback_only_with_the_implicit_set),
         cmocka_unit_test(register_text_is_checked),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    /* These need a shard without a record. */
+    const struct CMUnitTest without_records[] = {
+        SITE(silent_primary_cannot_force_a_healthy_cluster),
+        SITE(own_stall_does_not_make_the_others_lost),
+    };
+    int failed = TEST_NET_RUN_BOTH(tests);
+    return failed + cmocka_run_group_tests(without_records, test_net_use_epochs_only, NULL);
 }

@@ -648,5 +648,5 @@ int main(void)
         cmocka_unit_test(reset_forgets_everything),
         cmocka_unit_test(maps_converge_after_a_partition),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, test_net_use_epochs_only, NULL);
 }

@@ -395,20 +395,24 @@ int main(void)
         cmocka_unit_test_teardown(a_primary_restarts_without_its_files, end),
         cmocka_unit_test_teardown(the_voters_restart_after_a_primary_without_its_files, end),
         cmocka_unit_test_teardown(the_replica_returns_after_a_primary_without_its_files, end),
-        cmocka_unit_test_teardown(two_die_at_once, end),
         cmocka_unit_test_teardown(seven_of_fifteen_die_at_once, end),
         cmocka_unit_test_teardown(a_diverged_replica_ranks_last_until_it_is_repaired, end),
         cmocka_unit_test_teardown(a_tie_goes_to_the_smaller_id, end),
         cmocka_unit_test_teardown(the_second_of_a_tie_waits_100_ms, end),
-        cmocka_unit_test_teardown(the_replica_with_more_data_wins, end),
-        cmocka_unit_test_teardown(a_stale_replica_waits_a_second, end),
         cmocka_unit_test_teardown(a_dead_sibling_is_not_waited_for, end),
         cmocka_unit_test_teardown(a_silent_sibling_is_waited_for_500_ms, end),
-        cmocka_unit_test_teardown(an_unsynchronised_replica_never_stands, end),
-        cmocka_unit_test_teardown(old_data_is_no_data, end),
-        cmocka_unit_test_teardown(restarted_replica_stands_without_a_validity_limit, end),
         cmocka_unit_test_teardown(an_abandoned_promotion_resumes_replication, end),
         cmocka_unit_test_teardown(replica_no_failover_means_it, end),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    /* These expect the timing and the rules of an election without a term. */
+    const struct CMUnitTest without_records[] = {
+        cmocka_unit_test_teardown(two_die_at_once, end),
+        cmocka_unit_test_teardown(the_replica_with_more_data_wins, end),
+        cmocka_unit_test_teardown(a_stale_replica_waits_a_second, end),
+        cmocka_unit_test_teardown(an_unsynchronised_replica_never_stands, end),
+        cmocka_unit_test_teardown(old_data_is_no_data, end),
+        cmocka_unit_test_teardown(restarted_replica_stands_without_a_validity_limit, end),
+    };
+    int failed = TEST_NET_RUN_BOTH(tests);
+    return failed + cmocka_run_group_tests(without_records, test_net_use_epochs_only, NULL);
 }

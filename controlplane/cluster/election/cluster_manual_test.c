@@ -648,7 +648,6 @@ static void a_hopeless_election_expires_once_the_primary_has_failed(void **state
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(the_primary_stops_and_the_replica_takes_over, begin, end),
         cmocka_unit_test_setup_teardown(the_replica_catches_up_first, begin, end),
         cmocka_unit_test_setup_teardown(writes_continue_while_the_replica_saves_its_epoch, begin,
                                         end),
@@ -658,16 +657,10 @@ int main(void)
                                         begin, end),
         cmocka_unit_test_setup_teardown(a_retry_is_not_elected_after_the_pause, begin, end),
         cmocka_unit_test_setup_teardown(a_lost_mfstart_is_sent_again, begin, end),
-        cmocka_unit_test_setup_teardown(force_asks_at_once, begin, end),
-        cmocka_unit_test_setup_teardown(takeover_without_a_majority, begin, end),
-        cmocka_unit_test_setup_teardown(takeovers_collide, begin, end),
         cmocka_unit_test_setup_teardown(takeover_during_a_demotion, begin, end),
-        cmocka_unit_test_setup_teardown(the_primary_takes_a_later_epoch_meanwhile, begin, end),
-        cmocka_unit_test_setup_teardown(what_is_refused, begin, end),
         cmocka_unit_test_setup_teardown(mfstart_is_not_believed_from_everyone, begin, end),
         cmocka_unit_test_setup_teardown(an_earlier_pause_starts_no_election, begin, end),
         cmocka_unit_test_setup_teardown(a_retry_as_the_pause_ends_waits_for_new_writes, begin, end),
-        cmocka_unit_test_setup_teardown(the_primary_dies_meanwhile, begin, end),
         cmocka_unit_test_setup_teardown(force_during_an_election, begin, end),
         cmocka_unit_test_setup_teardown(a_timeout_is_logged_with_its_cause, begin, end),
         cmocka_unit_test_setup_teardown(a_short_timeout_does_not_shorten_the_pause, begin, end),
@@ -681,5 +674,16 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_hopeless_election_expires_once_the_primary_has_failed,
                                         begin, end),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    /* These expect the timing and the rules of an election without a term. */
+    const struct CMUnitTest without_records[] = {
+        cmocka_unit_test_setup_teardown(the_primary_stops_and_the_replica_takes_over, begin, end),
+        cmocka_unit_test_setup_teardown(force_asks_at_once, begin, end),
+        cmocka_unit_test_setup_teardown(takeover_without_a_majority, begin, end),
+        cmocka_unit_test_setup_teardown(takeovers_collide, begin, end),
+        cmocka_unit_test_setup_teardown(the_primary_takes_a_later_epoch_meanwhile, begin, end),
+        cmocka_unit_test_setup_teardown(what_is_refused, begin, end),
+        cmocka_unit_test_setup_teardown(the_primary_dies_meanwhile, begin, end),
+    };
+    int failed = TEST_NET_RUN_BOTH(tests);
+    return failed + cmocka_run_group_tests(without_records, test_net_use_epochs_only, NULL);
 }

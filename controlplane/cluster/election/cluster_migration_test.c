@@ -247,5 +247,5 @@ int main(void)
                                         end),
         cmocka_unit_test_setup_teardown(a_single_domain_changes_nothing, begin, end),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return TEST_NET_RUN_BOTH(tests);
 }

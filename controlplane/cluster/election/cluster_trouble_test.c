@@ -500,19 +500,23 @@ int main(void)
         cmocka_unit_test_teardown(a_late_vote_does_not_count, end),
         cmocka_unit_test_teardown(a_vote_split_between_siblings_is_settled, end),
         cmocka_unit_test_teardown(a_later_failure_ends_an_overdue_attempt_once, end),
-        cmocka_unit_test_teardown(an_overdue_attempt_keeps_the_vote_of_a_dead_voter, end),
         cmocka_unit_test_teardown(an_overtaken_election_is_still_won, end),
-        cmocka_unit_test_teardown(an_epoch_that_the_candidate_never_heard, end),
         cmocka_unit_test_teardown(a_partition_and_its_end, end),
-        cmocka_unit_test_teardown(the_primary_in_the_minority_follows, end),
         cmocka_unit_test_teardown(a_replica_in_the_minority_does_not_ask, end),
-        cmocka_unit_test_teardown(the_primary_comes_back, end),
         cmocka_unit_test_teardown(a_candidate_restarts_and_asks_in_a_new_epoch, end),
         cmocka_unit_test_teardown(a_vote_outlives_a_restart, end),
         cmocka_unit_test_teardown(a_vote_that_was_not_durable_was_not_told, end),
         cmocka_unit_test_teardown(a_voter_without_a_disk_is_silent, end),
         cmocka_unit_test_teardown(a_candidate_without_a_disk_does_not_ask, end),
+    };
+    /* These expect the timing and the rules of an election without a term. */
+    const struct CMUnitTest without_records[] = {
+        cmocka_unit_test_teardown(an_overdue_attempt_keeps_the_vote_of_a_dead_voter, end),
+        cmocka_unit_test_teardown(an_epoch_that_the_candidate_never_heard, end),
+        cmocka_unit_test_teardown(the_primary_in_the_minority_follows, end),
+        cmocka_unit_test_teardown(the_primary_comes_back, end),
         cmocka_unit_test_teardown(only_votes_of_distinct_primaries_in_this_epoch_count, end),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    int failed = TEST_NET_RUN_BOTH(tests);
+    return failed + cmocka_run_group_tests(without_records, test_net_use_epochs_only, NULL);
 }

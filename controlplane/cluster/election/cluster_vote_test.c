@@ -457,5 +457,5 @@ int main(void)
         cmocka_unit_test_setup_teardown(who_has_just_started_does_not_vote, begin, end),
         cmocka_unit_test_setup_teardown(denials_are_logged_without_flooding, begin, end),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, test_net_use_epochs_only, NULL);
 }

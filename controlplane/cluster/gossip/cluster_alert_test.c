@@ -429,7 +429,6 @@ static void suspicions_in_records_are_failure_reports(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_teardown(an_idle_cluster_sends_only_heartbeats, end),
         cmocka_unit_test_teardown(a_lost_machine_or_rack_is_replaced_after_one_timeout, end),
         cmocka_unit_test_teardown(a_minority_stops_before_it_can_be_replaced, end),
         cmocka_unit_test_teardown(a_pause_below_the_margin_causes_no_failover, end),
@@ -442,11 +441,16 @@ int main(void)
         cmocka_unit_test_teardown(failure_ends_on_time_if_most_voters_have_no_records, end),
         cmocka_unit_test_teardown(a_node_that_joins_during_a_failure_learns_of_the_recovery, end),
         cmocka_unit_test_teardown(nodes_that_have_all_moved_find_each_other, end),
-        cmocka_unit_test_teardown(false_alerts_and_digests_cause_little_traffic, end),
         cmocka_unit_test_teardown(news_passes_six_relays_within_a_timeout, end),
         cmocka_unit_test_teardown(new_nodes_know_each_other_within_a_second, end),
         cmocka_unit_test_teardown(two_nodes_that_have_both_moved_find_each_other, end),
         cmocka_unit_test_teardown(suspicions_in_records_are_failure_reports, end),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    /* These count all messages, so no shard may renew a lease. */
+    const struct CMUnitTest without_records[] = {
+        cmocka_unit_test_teardown(an_idle_cluster_sends_only_heartbeats, end),
+        cmocka_unit_test_teardown(false_alerts_and_digests_cause_little_traffic, end),
+    };
+    int failed = cmocka_run_group_tests(tests, NULL, NULL);
+    return failed + cmocka_run_group_tests(without_records, test_net_use_epochs_only, NULL);
 }

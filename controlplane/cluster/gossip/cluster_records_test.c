@@ -474,9 +474,7 @@ int main(void)
         cmocka_unit_test_teardown(digests_that_never_agree_cause_little_traffic, end),
         cmocka_unit_test_teardown(news_travels_along_a_chain, end),
         cmocka_unit_test_teardown(versions_rise_although_the_clock_has_gone_back, end),
-        cmocka_unit_test_teardown(a_voter_with_a_spent_version_still_reports, end),
         cmocka_unit_test_teardown(a_dead_primary_does_not_regain_its_slots, end),
-        cmocka_unit_test_teardown(a_returning_primary_yields_to_a_live_claim, end),
         cmocka_unit_test_teardown(keys_of_a_later_import_survive_a_promotion, end),
         cmocka_unit_test(a_relayed_record_does_not_keep_a_slot_that_was_given_away),
         cmocka_unit_test_teardown(an_old_record_does_not_demote_a_downgraded_primary, end),
@@ -493,8 +491,14 @@ int main(void)
         cmocka_unit_test_teardown(a_restart_opens_no_vote, end),
         cmocka_unit_test_teardown(a_restart_closes_no_vote, end),
         cmocka_unit_test_teardown(the_end_of_a_doubt_restarts_the_election, end),
+    };
+    /* These need shards that only the config epochs govern. */
+    const struct CMUnitTest without_records[] = {
+        cmocka_unit_test_teardown(a_voter_with_a_spent_version_still_reports, end),
+        cmocka_unit_test_teardown(a_returning_primary_yields_to_a_live_claim, end),
         cmocka_unit_test_teardown(a_successor_deletes_the_keys_of_a_slot_that_its_primary_lost,
                                   end),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    int failed = TEST_NET_RUN_BOTH(tests);
+    return failed + cmocka_run_group_tests(without_records, test_net_use_epochs_only, NULL);
 }

@@ -216,10 +216,14 @@ int main(void)
         cmocka_unit_test_teardown(a_working_target_is_not_replaced_by_its_namesake, end),
         cmocka_unit_test_teardown(a_closed_slot_is_not_inherited, end),
         cmocka_unit_test_teardown(the_replica_has_the_claim_when_the_move_ends, end),
-        cmocka_unit_test_teardown(a_successor_that_missed_the_end_reopens_the_slot, end),
         cmocka_unit_test_teardown(the_replica_knows_the_new_owner_when_the_source_replies, end),
         cmocka_unit_test_teardown(the_target_learns_that_another_node_has_got_the_slot, end),
         cmocka_unit_test_teardown(the_wait_is_bounded, end),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    /* With a record, a slot cannot be taken in a minority. */
+    const struct CMUnitTest without_records[] = {
+        cmocka_unit_test_teardown(a_successor_that_missed_the_end_reopens_the_slot, end),
+    };
+    int failed = TEST_NET_RUN_BOTH(tests);
+    return failed + cmocka_run_group_tests(without_records, test_net_use_epochs_only, NULL);
 }

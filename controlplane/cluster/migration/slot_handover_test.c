@@ -430,5 +430,5 @@ int main(void)
         cmocka_unit_test_teardown(a_takeover_ends_the_report_of_a_ban, end),
         cmocka_unit_test_teardown(a_bar_by_a_minority_is_no_obstacle, end),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, test_net_use_epochs_only, NULL);
 }

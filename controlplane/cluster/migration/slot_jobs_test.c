@@ -814,28 +814,32 @@ int main(void)
         cmocka_unit_test_teardown(the_log_keeps_the_newest_jobs, end),
         cmocka_unit_test_teardown(a_pause_without_a_grant_ends_after_ten_seconds, end),
         cmocka_unit_test_teardown(a_grant_to_valkey_ends_with_the_pause, end),
-        cmocka_unit_test_teardown(a_fenced_grant_outlasts_time_and_a_restart, end),
-        cmocka_unit_test_teardown(the_operator_can_end_a_doubt, end),
         cmocka_unit_test_teardown(a_replica_must_know_the_target_shard, end),
-        cmocka_unit_test_teardown(a_restart_withdraws_an_unclaimed_commit, end),
         cmocka_unit_test_teardown(a_replica_that_missed_the_fence_is_not_elected, end),
         cmocka_unit_test_teardown(it_is_elected_once_it_has_caught_up, end),
-        cmocka_unit_test_teardown(the_handover_waits_for_the_voters, end),
         cmocka_unit_test_teardown(a_marked_replica_can_be_elected_in_another_shard, end),
         cmocka_unit_test_teardown(a_failed_valkey_replica_does_not_stop_the_handover, end),
         cmocka_unit_test_teardown(a_failed_replica_of_a_former_valkey_primary_is_marked, end),
-        cmocka_unit_test_teardown(a_voter_must_know_the_replica, end),
         cmocka_unit_test_teardown(a_node_in_its_handshake_is_not_marked, end),
         cmocka_unit_test_teardown(bad_imports_are_refused, end),
         cmocka_unit_test_teardown(the_target_waits_for_its_replica, end),
-        cmocka_unit_test_teardown(a_replaced_target_follows_after_further_moves, end),
-        cmocka_unit_test_teardown(a_replaced_target_does_not_resolve_a_collision, end),
         cmocka_unit_test_teardown(the_target_needs_one_working_replica, end),
-        cmocka_unit_test(the_target_must_reach_one_replica),
         cmocka_unit_test_teardown(a_snapshot_outlasts_a_cut_from_the_replica, end),
         cmocka_unit_test_teardown(the_target_passes_over_one_of_two_replicas, end),
         cmocka_unit_test_teardown(a_replica_leaves_its_shard_id_behind, end),
         cmocka_unit_test(records_are_parsed_strictly),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    /* sync_slots_test.c has the rules of the handover for shards with records. */
+    const struct CMUnitTest without_records[] = {
+        cmocka_unit_test_teardown(a_fenced_grant_outlasts_time_and_a_restart, end),
+        cmocka_unit_test_teardown(the_operator_can_end_a_doubt, end),
+        cmocka_unit_test_teardown(a_restart_withdraws_an_unclaimed_commit, end),
+        cmocka_unit_test_teardown(the_handover_waits_for_the_voters, end),
+        cmocka_unit_test_teardown(a_voter_must_know_the_replica, end),
+        cmocka_unit_test_teardown(a_replaced_target_follows_after_further_moves, end),
+        cmocka_unit_test_teardown(a_replaced_target_does_not_resolve_a_collision, end),
+        cmocka_unit_test(the_target_must_reach_one_replica),
+    };
+    int failed = TEST_NET_RUN_BOTH(tests);
+    return failed + cmocka_run_group_tests(without_records, test_net_use_epochs_only, NULL);
 }

@@ -130,7 +130,7 @@ static void test_messages(void **state)
     for (size_t i = 0; i < count_of(invalid); i++)
         assert_false(sync_message_parse(SYNC_STORE, slice_str(invalid[i]), &m));
     assert_false(sync_message_parse(SYNC_PREPARE - 1, slice_str(LEASE), &m));
-    assert_false(sync_message_parse(SYNC_YIELD + 1, slice_str(LEASE), &m));
+    assert_false(sync_message_parse(SYNC_COPY + 1, slice_str(LEASE), &m));
     for (size_t i = 0; i < count_of(valid); i++) {
         struct text text = {0};
         assert_true(sync_message_parse(SYNC_LEASE, slice_str(valid[i]), &m));

@@ -86,8 +86,12 @@ static int set_up(void **state)
         ID_A " 10.0.0.1:6379@16379 myself,master - 0 0 0 connected\n" ID_B
              " 10.0.0.2:6379@16379,,tls-port=7000,client-ipv6=fd00::2 master - 0 0 1 connected "
              "0-16383\nvars currentEpoch 1 lastVoteEpoch 0\n";
-    const struct cluster_host host = {
-        .shared = &shared, .key_count = host_keys, .files = host_files, .aof_vouch = host_vouch};
+    static struct copy_tracker copy;
+    const struct cluster_host host = {.shared = &shared,
+                                      .copy = &copy,
+                                      .key_count = host_keys,
+                                      .files = host_files,
+                                      .aof_vouch = host_vouch};
     char err[CLUSTER_SHELL_ERROR_SIZE];
     setup(state);
     test_folder_make(&folder);

@@ -84,7 +84,9 @@ static int set_up(void **state)
     static const char nodes[] = ID_A " 10.0.0.1:6379@16379 myself,master - 0 0 0 connected\n" ID_B
                                      " 10.0.0.2:6379@16379 master - 0 0 1 connected 0-16383\n"
                                      "vars currentEpoch 1 lastVoteEpoch 0\n";
+    static struct copy_tracker copy;
     const struct cluster_host host = {.shared = &shared,
+                                      .copy = &copy,
                                       .key_count = host_keys,
                                       .delete_all = host_delete_all,
                                       .is_deleting_all = host_is_deleting_all,

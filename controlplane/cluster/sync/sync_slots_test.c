@@ -132,10 +132,10 @@ static void the_target_must_have_the_mode_on(void **state)
 {
     (void)state;
     starts_with(test_net_command(net, 0, "migrateslots slotsrange 1 1 node %s", id(1)),
-                "-ERR The source uses synchronous replication, but the target does not");
+                "-ERR The source has sync-replication yes, but the target does not");
     cluster_node_find(test_net_node(net, 0), id(2))->sync.unable = true;
     starts_with(test_net_command(net, 0, "migrateslots slotsrange 1 1 node %s", id(2)),
-                "-ERR The source uses synchronous replication, which the target does not support");
+                "-ERR The source has sync-replication yes, which the target does not support");
     switch_on(1, 0);
     export_until_fence(1);
     orders_are("pause;");
@@ -161,7 +161,7 @@ static void imports_need_a_fence_and_enough_replicas(void **state)
 {
     (void)state;
     establish(0, 1, SLOT_OF_1, false);
-    starts_with(orders, "ERR The target uses synchronous replication, which needs a slotwire");
+    starts_with(orders, "ERR The target has sync-replication yes, which needs a slotwire");
     orders[0] = '\0';
     switch_on(0, 2);
     establish(0, 1, SLOT_OF_1, true);
@@ -291,5 +291,5 @@ int main(void)
         TEST(a_replica_joins_only_with_the_records),
         TEST(a_member_with_a_fence_stays_in_its_shard),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return TEST_NET_RUN_BOTH(tests);
 }

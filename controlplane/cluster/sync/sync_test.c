@@ -684,5 +684,5 @@ int main(void)
         cmocka_unit_test_teardown(member_with_a_working_primary_may_leave, end),
         cmocka_unit_test_teardown(outsider_needs_accept_loss, end),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, test_net_use_epochs_only, NULL);
 }

@@ -64,6 +64,8 @@ struct box {
     uint64_t life, tick_at_us, paused_until_us, offset, contact_us;
     bool writes_paused, replica_stopped, unsynced, restored, loading, stuck, yields;
     uint64_t incarnation, progress, loaded_progress;
+    struct copy_position copy;
+    bool appointed;
     bool wants_resync, files_touched, diverged, shuts_down, gets_no_records;
     cluster_link_id inbound_next;
     uint64_t views_late_us;

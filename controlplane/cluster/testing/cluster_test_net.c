@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include "cluster_test_inside.h"
+#include "sync_status.h"
 
 #define RETRY_US (20 * MS) /* of a held-up link */
 #define SETTLE_US 100
@@ -334,6 +335,11 @@ static void replication(struct test_net *net, const struct item *item)
         linked = !box->replica_stopped && replication_follow(net, item->node);
     else if (!box->writes_paused)
         box->offset++;
+    uint64_t label = cluster_sync_label(box->c, box->incarnation);
+    if (label != 0) {
+        box->copy = (struct copy_position){label, box->offset};
+        box->appointed = false;
+    }
     event.replication = (struct cluster_replication){.offset = box->offset,
                                                      .link_up = linked,
                                                      .synced = !box->unsynced,
@@ -344,6 +350,8 @@ static void replication(struct test_net *net, const struct item *item)
                                                      .incarnation = box->incarnation,
                                                      .progress = box->progress,
                                                      .loaded_progress = box->loaded_progress,
+                                                     .copy = box->copy,
+                                                     .appointed = box->appointed,
                                                      .files_touched = box->files_touched,
                                                      .shuts_down = box->shuts_down,
                                                      .wants_resync = box->wants_resync};
@@ -500,6 +508,20 @@ static void box_start(struct test_net *net, unsigned i)
     test_later(net, i, WHAT_REPLICATION, 10 * MS, 0);
 }
 
+static bool epochs_only;
+
+int test_net_use_default(void **state)
+{
+    epochs_only = false;
+    return 0;
+}
+
+int test_net_use_epochs_only(void **state)
+{
+    epochs_only = true;
+    return 0;
+}
+
 struct test_net *test_net_new(unsigned count, uint64_t seed)
 {
     CHECK(count <= TEST_NET_NODES_MAX);
@@ -512,6 +534,8 @@ struct test_net *test_net_new(unsigned count, uint64_t seed)
         struct box *box = &net->boxes[i];
         cluster_config_defaults(&box->config);
         box->config.node_timeout_ms = 1000;
+        box->config.sync_replication = epochs_only ? SYNC_MODE_NO : SYNC_MODE_AUTO;
+        box->config.epochs_only = epochs_only;
         snprintf(box->ip, sizeof(box->ip), "10.0.0.%u", i + 1);
         memcpy(box->config.ip, box->ip, sizeof(box->ip));
         box->disk.delay_us = 2 * MS;
@@ -669,128 +693,6 @@ const char *test_net_command(struct test_net *net, unsigned i, const char *forma
     step(net, i, &event);
     test_net_until(net, COMMAND_LIMIT_MS, replied);
     return net->reply ? net->reply : "(no reply)";
-}
-
-/* ---- faults ---- */
-
-void test_net_pause(struct test_net *net, unsigned i, uint64_t ms)
-{
-    net->boxes[i].paused_until_us = net->now_us + ms * MS;
-}
-
-void test_net_partition(struct test_net *net, uint32_t side)
-{
-    net->side = side;
-}
-
-void test_net_loss(struct test_net *net, unsigned per_mille)
-{
-    net->loss_per_mille = per_mille;
-}
-
-void test_net_disk(struct test_net *net, unsigned i, uint64_t delay_ms, bool works)
-{
-    net->boxes[i].disk.delay_us = delay_ms * MS;
-    net->boxes[i].disk.works = works;
-}
-
-void test_net_views_late(struct test_net *net, unsigned i, uint64_t ms)
-{
-    net->boxes[i].views_late_us = ms * MS;
-}
-
-void test_net_watch(struct test_net *net,
-                    bool (*pass)(void *ctx, unsigned from, unsigned to,
-                                 const struct bus_message *m),
-                    void *ctx)
-{
-    net->pass = pass;
-    net->pass_ctx = ctx;
-}
-
-void test_net_watch_actions(struct test_net *net,
-                            void (*seen)(void *ctx, unsigned node,
-                                         const struct cluster_action *action),
-                            void *ctx)
-{
-    net->seen = seen;
-    net->seen_ctx = ctx;
-}
-
-void test_net_replica_stop(struct test_net *net, unsigned i, bool stopped)
-{
-    net->boxes[i].replica_stopped = stopped;
-}
-
-void test_net_unsynced(struct test_net *net, unsigned i, bool unsynced)
-{
-    net->boxes[i].unsynced = unsynced;
-}
-
-void test_net_restored(struct test_net *net, unsigned i, bool restored)
-{
-    net->boxes[i].restored = restored;
-}
-
-void test_net_loading(struct test_net *net, unsigned i, bool loading)
-{
-    net->boxes[i].loading = loading;
-}
-
-void test_net_stuck(struct test_net *net, unsigned i, bool stuck)
-{
-    net->boxes[i].stuck = stuck;
-}
-
-void test_net_diverged(struct test_net *net, unsigned i, bool is)
-{
-    net->boxes[i].diverged = is;
-}
-
-void test_net_shuts_down(struct test_net *net, unsigned i, bool does)
-{
-    net->boxes[i].shuts_down = does;
-}
-
-void test_net_wants_resync(struct test_net *net, unsigned i, bool wants)
-{
-    net->boxes[i].wants_resync = wants;
-}
-
-void test_net_data_lost(struct test_net *net, unsigned i)
-{
-    net->boxes[i].incarnation += TEST_NET_NODES_MAX;
-}
-
-void test_net_files(struct test_net *net, unsigned i, uint64_t progress, bool touched)
-{
-    struct box *box = &net->boxes[i];
-    box->progress = progress;
-    if (!test_net_running(net, i)) {
-        box->loaded_progress = progress;
-        box->files_touched = touched;
-    }
-}
-
-uint64_t test_net_now_us(const struct test_net *net)
-{
-    return net->now_us;
-}
-
-void test_net_write(struct test_net *net, unsigned i, uint64_t bytes)
-{
-    CHECK(!net->boxes[i].writes_paused);
-    net->boxes[i].offset += bytes;
-}
-
-uint64_t test_net_offset(const struct test_net *net, unsigned i)
-{
-    return net->boxes[i].offset;
-}
-
-void test_net_keys(struct test_net *net, unsigned i, unsigned slot, uint64_t count)
-{
-    net->boxes[i].keys[slot] = count;
 }
 
 void test_net_migration(struct test_net *net, unsigned i, const struct migration_event *migration)

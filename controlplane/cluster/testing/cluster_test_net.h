@@ -10,6 +10,16 @@ struct test_net;
 
 #define TEST_NET_NODES_MAX 32
 
+/* Setup functions for cmocka, which apply to all later networks. By default, nodes have
+ * sync-replication auto. With epochs only they act like release 0.6.0, so no shard has a record
+ * unless the test configures sync-replication yes. */
+int test_net_use_default(void **state);
+int test_net_use_epochs_only(void **state);
+/* Runs an array of tests in both ways, and yields the number of failures. */
+#define TEST_NET_RUN_BOTH(tests)                                 \
+    (cmocka_run_group_tests(tests, test_net_use_default, NULL) + \
+     cmocka_run_group_tests(tests, test_net_use_epochs_only, NULL))
+
 /* count nodes at 10.0.0.1 … count, port 6379, new, not knowing each other. */
 struct test_net *test_net_new(unsigned count, uint64_t seed);
 void test_net_free(struct test_net *net);
@@ -82,6 +92,11 @@ void test_net_shuts_down(struct test_net *net, unsigned i, bool does);
 void test_net_wants_resync(struct test_net *net, unsigned i, bool wants);
 /* Gives the node a new incarnation. It keeps the old one over a restart otherwise. */
 void test_net_data_lost(struct test_net *net, unsigned i);
+/* Crashes the node. It gets a new incarnation, and its copy keeps a position without these bytes.
+ */
+void test_net_power_cut(struct test_net *net, unsigned i, uint64_t lost_bytes);
+/* The operator has replaced the node's data with a backup. */
+void test_net_appoint(struct test_net *net, unsigned i);
 /* Sets how far the node's AOF has come. A node that does not run is going to load that. */
 void test_net_files(struct test_net *net, unsigned i, uint64_t progress, bool touched);
 uint64_t test_net_now_us(const struct test_net *net); /* the clock of the events */

@@ -271,10 +271,11 @@ static void test_refused_with_synchronous_replication(void **state)
     SAYS("SET a hello", OK);
     struct cluster_view *view = cluster_begin(&shared);
     view->sync.holds = true;
-    SAYS(
-        "MIGRATE 10.0.0.2 7001 a 0 1000",
-        "-ERR MIGRATE needs the option COPY in a shard with synchronous replication, because moved "
-        "keys could be lost. Move slots with CLUSTER MIGRATESLOTS\r\n");
+    SAYS("MIGRATE 10.0.0.2 7001 {a}absent 0 1000", "+NOKEY\r\n");
+    view->sync.strict = true;
+    SAYS("MIGRATE 10.0.0.2 7001 a 0 1000",
+         "-ERR MIGRATE needs the option COPY in a shard with sync-replication yes, because moved "
+         "keys could be lost. Move slots with CLUSTER MIGRATESLOTS\r\n");
     SAYS("MIGRATE 10.0.0.2 7001 {a}absent 0 1000 COPY", "+NOKEY\r\n");
     confirmation_end(view, ":1\r\n");
 }

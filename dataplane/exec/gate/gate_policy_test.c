@@ -275,6 +275,8 @@ static void test_refusal_during_a_long_write(void **state)
 
 static void test_set_repl(void **state)
 {
+    TEST_SAYS(client, "EVAL \"redis.set_repl(redis.REPL_AOF) return 1\" 0\r\n", ":1\r\n");
+    policy->strict = true;
     expect_error(client, "EVAL \"redis.set_repl(redis.REPL_AOF)\" 0\r\n",
                  "must include the replicas");
     TEST_SAYS(client, "EVAL \"redis.set_repl(redis.REPL_REPLICA) return 1\" 0\r\n", ":1\r\n");
