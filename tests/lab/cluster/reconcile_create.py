@@ -53,6 +53,11 @@ def waits_for_all():
         expect_spread(eventually(expect_cluster, members, [2, 2, 2]))
 
 
+def key_count(node):
+    """A primary without a majority refuses DBSIZE."""
+    return sum(map(int, re.findall(rb":keys=(\d+)", node.call("INFO", "keyspace"))))
+
+
 def not_over_remains():
     """One node has kept its files: a primary with keys, or a replica whose only asset is its nodes.conf."""
     for role, directives in (b"master", ["appendonly yes"]), (b"slave", []):
@@ -67,7 +72,7 @@ def not_over_remains():
         refusal(members).expect_no_change()
         refusal(members, "--prune").expect_no_change()
         expect_untouched(others)
-        expect("the survivor's keys", survivor.call("DBSIZE"), keys)
+        expect("the survivor's keys", key_count(survivor), keys)
 
 
 def not_over_keys():

@@ -80,7 +80,9 @@ def without_masterauth():
 
 def asynchronous_newcomer():
     members = created(6, "abcabc", *DURABLE)
-    expect_refusal(members[:-1] + fresh(NODES[6:7], "c"), "--prune", cause="sync-replication no")
+    for mode in "no", "auto":
+        setting = "sync-replication " + mode
+        expect_refusal(members[:-1] + fresh(NODES[6:7], "c", setting), "--prune", cause=setting + ", but")
 
 
 def newcomer_with_a_library():

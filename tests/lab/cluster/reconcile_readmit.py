@@ -34,8 +34,18 @@ def still_claims_slots():
 
 
 def has_lost_its_data():
-    """Without persistence, such a primary waits for its former replicas, and cannot be readmitted."""
+    """Without persistence, such a primary returns empty."""
     members = created(8, "abcabcab")
+    primary, replica = prune_failed_shard(members)
+    primary.launch()
+    members.remove(replica)
+    reconcile(members, "--readmit")
+    expect_members(members)
+
+
+def has_lost_its_data_without_a_record():
+    """It then waits for its former replicas, and cannot be readmitted."""
+    members = created(8, "abcabcab", "debug-cluster-epochs-only yes")
     primary, replica = prune_failed_shard(members)
     primary.launch()
     refusal([node for node in members if node is not replica], "--readmit", shows=["with an empty dir"])
@@ -61,4 +71,4 @@ def strangers():
         refusal([pruned, listed], "--readmit").expect_no_change()
 
 
-run_cases(still_claims_slots, has_lost_its_data, strangers)
+run_cases(still_claims_slots, has_lost_its_data, has_lost_its_data_without_a_record, strangers)

@@ -87,7 +87,10 @@ def old_identity_owns_slots():
             for node in members:
                 if node is not primary:
                     expect("%r gives slots to the old identity" % node, view(node)[old].slots > 0, True)
+            # The replica has left the in-sync set, so it waits for the old identity.
             ok(replica, "CONFIG", "SET", "cluster-replica-no-failover", "no")
+            refusal(members, "--prune-only", shows=["waits to resume"])
+            ok(replica, "CONFIG", "SET", "sync-resume-timeout", 1)
             eventually(expect_cluster, members, [2, 2, 2])
 
 

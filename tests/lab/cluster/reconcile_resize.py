@@ -71,9 +71,10 @@ def receiver_loses_its_replica():
 
 
 def handover_is_in_doubt():
-    """The new shard dies after its primary has claimed a slot, which the source has not learned."""
+    """The new shard dies after its primary has claimed a slot, which the source has not learned. Only a shard without a
+    record can claim a slot without a majority."""
     members = created(6, "abcabc")
-    source, extra = shards_of(members[0])[0][0], fresh(NODES[6:8], "ab")
+    source, extra = shards_of(members[0])[0][0], fresh(NODES[6:8], "ab", "debug-cluster-epochs-only yes")
     for node in extra:
         ok(source, "CLUSTER", "MEET", node.host, 6379)
     eventually(expect_members, members + extra)
