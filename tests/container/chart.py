@@ -277,6 +277,8 @@ def test_cache(default):
     expect("only the drain may evict keys, on request",
            ["--allow-eviction" in item.arguments(key) for item, key in (
                (evicting, "Job-drain"), (evicting, "Deployment-keeper"), (release, "Job-drain"))], [True, False, False])
+    expect("only a cache bounds its wait for a lost pod",
+           ["--sync-resume-timeout 30 --include" in item.arguments("StatefulSet") for item in (release, default)], [True, False])
     refused("needs replicas", replicas=0, **cache)
     refused("needs replicas=2 for a single shard", shards=1, **cache)
     refused("syncReplication needs storage.enabled", syncReplication=True, **cache)
@@ -363,6 +365,16 @@ def test_upgrades(default):
     for values in {"replicas": 0}, {"shards": 2}:
         expect(f"the hook for {values} after kubectl scale --replicas=0",
                Release(stopped, **values)["Job-drain"]["metadata"]["annotations"]["helm.sh/hook"], "pre-upgrade,pre-rollback")
+
+
+def test_replication_modes(default):
+    expect("the default is the node's", [line for line in default.directives if "sync-" in line], [])
+    for value, word in (False, "no"), ("no", "no"), ("auto", "auto"):
+        release = Release(directives={"sync-replication": value})
+        expect(f"the directive {value!r}", f"sync-replication {word}" in release.directives, True)
+    release.test_config()
+    refused("For yes, set syncReplication", directives={"sync-replication": True})
+    refused("together with syncReplication", syncReplication=True, directives={"sync-replication": "no"})
 
 
 def test_leaving_sync_replication():
@@ -611,6 +623,7 @@ def main():
     test_unquoted_scalars(default)
     test_zones()
     test_upgrades(default)
+    test_replication_modes(default)
     test_leaving_sync_replication()
     test_rollbacks()
     test_rendered_manifests(default)

@@ -8,7 +8,9 @@ image:
 shards: 3
 # Replicas per shard. The default is 1, or 2 with syncReplication. A single shard needs 2 to fail over.
 # replicas: 1
-syncReplication: false # also sets appendfsync always
+# false: sync-replication auto, under which replies wait for the in-sync replicas and no write is rejected.
+# true: sync-replication yes and appendfsync always. For asynchronous replication, set directives.sync-replication to "no".
+syncReplication: false
 
 # For each node. The chart derives maxmemory from `memory`, which must be at least 512Mi, or 256Mi without the AOF.
 memory: 1536Mi

@@ -70,10 +70,16 @@
     "tls-ca-cert-file" "/etc/slotwire-tls/ca.crt" "tls-auto-reload-interval" 60) }}
 {{- end }}
 {{- $reserved := list "nic" "ip" "ip6" "bind" "port" "tls-port" "tls-cluster" "tls-replication" "dir" "lcores" "requirepass"
-    "masterauth" "primaryauth" "metrics-port" "metrics-bind" "sync-replication" "availability-zone" "cluster-enabled" "cluster-port"
+    "masterauth" "primaryauth" "metrics-port" "metrics-bind" "availability-zone" "cluster-enabled" "cluster-port"
     "cluster-arbiter" "cluster-secret-file" "cluster-announce-ip" "cluster-announce-hostname" }}
 {{- range $name, $value := .Values.directives }}
 {{- if has $name $reserved }}{{ fail (printf "directives.%s cannot be set, because the chart's objects depend on it" $name) }}{{ end }}
+{{- if eq $name "sync-replication" }}
+{{- if $.Values.syncReplication }}{{ fail "directives.sync-replication cannot be set together with syncReplication" }}{{ end }}
+{{- if not (has (toString $value | lower) (list "auto" "no" "false")) }}
+{{- fail "directives.sync-replication must be auto or no. For yes, set syncReplication" }}
+{{- end }}
+{{- end }}
 {{- if and (eq $name "redis-compatibility") (has (toString $value) (list "7" "7.0")) }}
 {{- fail "redis-compatibility 7.0 was removed after 0.6.0. Check that your clients accept the replies of Redis 7.4, then delete the directive" }}
 {{- end }}

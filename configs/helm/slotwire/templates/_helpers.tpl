@@ -218,5 +218,5 @@ Shards are drained only when pods are removed. Lower `shards` in one upgrade, an
 {{- end }}
 
 {{- define "slotwire.refusal.sync" -}}
-Switching syncReplication off would also remove pods, while the nodes may still be synchronous. Switch it off on the nodes, set `replicas` to its current number, and remove the pods in a later upgrade
+Switching syncReplication off would also remove pods, while the nodes may still have sync-replication yes. Set it to auto on the nodes, set `replicas` to its current number, and remove the pods in a later upgrade
 {{- end }}

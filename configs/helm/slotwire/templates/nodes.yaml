@@ -72,6 +72,10 @@ spec:
           envFrom: {{ toJson . }}
           {{- end }}
           args: [
+            {{- if not (include "slotwire.hasVolumes" .) }}
+            # A lost pod never returns with its data. Not in the ConfigMap, which pods of 0.6.0 read during an upgrade.
+            --sync-resume-timeout, "30",
+            {{- end }}
             --include, /etc/slotwire-config/directives.conf,
             {{- if $sriov }}
             --nic, "pci:env:PCIDEVICE_{{ $network.resource | upper | replace "." "_" | replace "/" "_" }}",
