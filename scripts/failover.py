@@ -10,6 +10,7 @@ import subprocess
 import sys
 import time
 
+from tests.lib import sync
 from tests.lib.cluster import Failed, Ours, all_ok, slot_owners, tool_ok, within
 from tests.lib.shard_writer import ShardWriter, tag_in
 
@@ -37,11 +38,12 @@ def leader(nodes, tag_slot):
 
 
 def replica_of(nodes, primary):
-    """Once it is online."""
+    """Once it is online and in sync."""
     def find():
         return [n for n in nodes if n is not primary and
                 n.call("ROLE")[:4] == [b"slave", primary.host.encode(), primary.port, b"connected"]]
     within(60, "a replica of %r is online" % primary, find)
+    sync.await_in_sync(primary, 1)
     return find()[0]
 
 

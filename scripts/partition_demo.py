@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """The quick start's second demonstration: cuts a primary off from the cluster while a client writes to it, first with
-asynchronous and then with synchronous replication, and counts the acknowledged writes that are lost.
+the default settings and then with asynchronous replication, and counts the acknowledged writes that are lost.
 
 scripts/quickstart runs it inside the lab, after failover.py has created the cluster."""
 import subprocess
@@ -81,21 +81,25 @@ def configure(*words: str) -> None:
         expect("CONFIG SET on %r" % node, node.call("CONFIG", "SET", *words), b"OK")
 
 
-def main() -> None:
-    within(60, "the cluster is healthy", is_healthy)
-    say("\n== 8. Partition a primary while a client writes (plain SET, no WAIT); replication is asynchronous, as in Redis")
-    partition(tag_in(6000, 6100))
-
-    say("\n== 9. The same with synchronous replication")
-    # With the default minimum, a shard of two nodes would reject writes until the partition ends.
-    configure("sync-replication", "yes", "min-sync-replicas", "0")
+def await_protected() -> None:
     for primary in set(slot_owners(NODES[0], NODES)):
         sync.await_in_sync(primary, 1)
-    if partition(tag_in(12000, 12100)):
+
+
+def main() -> None:
+    within(60, "the cluster is healthy", is_healthy)
+    await_protected()
+    say("\n== 8. Partition a primary while a client writes (plain SET, no WAIT), with the default settings")
+    if partition(tag_in(6000, 6100)):
         raise Failed("acknowledged writes were lost")
-    configure("sync-replication", "no", "min-sync-replicas", "1")
+
+    say("\n== 9. For comparison, the same with asynchronous replication, as in Redis")
+    configure("sync-replication", "no")
     for primary in set(slot_owners(NODES[0], NODES)):
-        sync.await_off(primary)
+        sync.await_status(primary, mode="no", replicas=1)
+    partition(tag_in(12000, 12100))
+    configure("sync-replication", "auto")
+    await_protected()
 
 
 if __name__ == "__main__":
