@@ -169,7 +169,9 @@ void sync_transfer_advance(struct cluster *c)
     }
     /* Such a slot may return by other means than a command. */
     SLOTS_EACH (slot, t->released) {
-        if (cluster_slot_node(c, slot) != c->self && !sync_record_lists(sync_own_record(c), slot))
+        bool is_listed = sync_record_lists(sync_own_record(c), slot) ||
+                         (sync_leads(c) && sync_record_lists(&c->sync.lead.stored, slot));
+        if (cluster_slot_node(c, slot) != c->self && !is_listed)
             bus_slot_set(t->released, slot, false);
     }
     if (slots_common(t->assigned, c->sync.ownership.foreign) == SLOTS)

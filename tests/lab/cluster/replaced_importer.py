@@ -7,7 +7,7 @@ Runs in a lab with four nodes in cluster mode. The arguments select cases by nam
 
 from tests.lib import partition
 from tests.lib.cases import selected
-from tests.lib.cluster import Ours, all_agree, all_ok, end_with, expect, key_slot, ok, slot_owners, within
+from tests.lib.cluster import Ours, all_agree, all_ok, await_link, end_with, expect, key_slot, ok, slot_owners, within
 from tests.lib.cluster_cli import run
 from tests.lib.lasting_cuts import follows, is_primary
 from tests.lib.shard_writer import tag_in
@@ -55,8 +55,6 @@ def await_successor(old, new, value):
 
     within(PATIENCE_S, "all nodes name the successor", agree)
     within(PATIENCE_S, "the successor has kept its write", lambda: new.call("GET", KEY) == value)
-    within(PATIENCE_S, "the imported slot has its owner",
-           lambda: all(slot_owners(node, NODES)[SLOT] is importer(old, new) for node in NODES))
 
 
 def healed(old, new):
@@ -73,7 +71,8 @@ def restarted(old, new):
     all_ok(NODES, PATIENCE_S)
     await_successor(old, new, value)
     # A node that loses a slot while it is loading keeps the keys, and opens the slot for an import.
-    ok(old, "CLUSTER", "SETSLOT", key_slot(KEY), "STABLE")
+    if importer(old, new) is old:
+        ok(old, "CLUSTER", "SETSLOT", key_slot(KEY), "STABLE")
 
 
 def relayed(old, new):
@@ -92,6 +91,7 @@ def prepare(primary, replica):
            and primary.call("SET", KEY, "old") == b"OK" and primary.call("WAIT", 1, 1000) == 1)
     within(PATIENCE_S, "all nodes know the replica",
            lambda: all(len(node.call("CLUSTER", "REPLICAS", primary.id())) == 1 for node in NODES))
+    await_link(replica)
     SOURCE.call("CLUSTER", "BUMPEPOCH")
     within(PATIENCE_S, "all nodes know the epoch",
            lambda: all(int(node.info()["cluster_current_epoch"]) == epoch(SOURCE) for node in NODES))
@@ -126,6 +126,8 @@ def main():
         for _ in range(2):
             prepare(old, new)
             case(old, new)
+            within(PATIENCE_S, "the imported slot has its owner",
+                   lambda: all(slot_owners(node, NODES)[SLOT] is importer(old, new) for node in NODES))
             all_agree(NODES, PATIENCE_S)
             move_slot(importer(old, new), SOURCE)
             all_agree(NODES, PATIENCE_S)

@@ -66,7 +66,7 @@ def empty_primary():
     a, b, _ = filled("cluster-replica-no-failover yes")
     a.kill()
     starter = a.launch()
-    recover(b, "restarted without its data", "FAILOVER FORCE")
+    recover(b, "primary, 0 keys", "replica, 1 keys", "FAILOVER FORCE")
     starter.wait()
 
 
