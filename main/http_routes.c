@@ -91,6 +91,15 @@ static bool shard_has_slots(const struct cluster_view *view)
     return false;
 }
 
+/* Only sync-replication yes demands that every replica be in the set. The other modes never admit
+ * one that cannot be elected, and the set has a limited size. */
+static bool may_stay_outside(const struct sync_status *sync)
+{
+    return sync->mode != SYNC_MODE_YES &&
+           (config_get()->cluster_replica_no_failover ||
+            (!sync->member && sync->record && sync->record->member_count == SYNC_MEMBERS_MAX));
+}
+
 /* Returns NULL if the node has a current copy of a shard or is an arbiter, and otherwise the
  * reason. This is no health_check, because a spare primary or a resync is not a fault. */
 static const char *shard_copy_failure(const struct http_routes *routes)
@@ -106,7 +115,7 @@ static const char *shard_copy_failure(const struct http_routes *routes)
         return "the node's shard has no slots";
     struct sync_status sync;
     cluster_sync_status(cluster, &sync);
-    if (sync.state == SYNC_STATE_OUT_OF_SYNC)
+    if (sync.state == SYNC_STATE_OUT_OF_SYNC && !may_stay_outside(&sync))
         return "the replica is not in the in-sync set";
     return NULL;
 }

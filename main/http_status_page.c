@@ -9,6 +9,7 @@
 #include "cluster_print.h"
 #include "control.h"
 #include "http_routes.h"
+#include "sync_status.h"
 
 /* Debian 12's ccache does not notice a change of an embedded file, unless it runs the preprocessor.
  * The name __TIME__ in this comment makes it do so. */
@@ -98,6 +99,38 @@ static void domains_print(const struct cluster *cluster, struct text *text)
     domain_map_free(&map);
 }
 
+/* Returns why a failover of this primary could lose acknowledged writes, or nullptr. */
+static const char *protection_obstacle(const struct cluster *cluster,
+                                       const struct cluster_node *primary,
+                                       const struct sync_record *record)
+{
+    if (!record || !record->on) {
+        const char *obstacle = cluster_sync_obstacle(cluster, primary);
+        return obstacle ? obstacle : "synchronous replication has not started";
+    }
+    if (record->mode == SYNC_MODE_NO)
+        return "its primary has sync-replication no";
+    return record->member_count > 1 ? nullptr : "no replica is in sync";
+}
+
+/* Writes "protected ID REPLICAS" or "unprotected ID CAUSE" for each primary with slots whose record
+ * this node is sure to receive. */
+static void protection_print(const struct cluster *cluster, struct text *text)
+{
+    for (uint32_t i = 0; i < cluster->node_count; i++) {
+        const struct cluster_node *node = cluster->nodes[i];
+        if (!node_has_slots(node) || (cluster->node_count > SYNC_TELL_ALL_NODES_MAX &&
+                                      node != cluster_shard_of(cluster->self)))
+            continue;
+        const struct sync_record *record = cluster_sync_record(cluster, node->shard_id);
+        const char *obstacle = protection_obstacle(cluster, node, record);
+        if (obstacle)
+            text_try_printf(text, "unprotected %s %s\n", node->id, obstacle);
+        else
+            text_try_printf(text, "protected %s %" PRIu32 "\n", node->id, record->member_count - 1);
+    }
+}
+
 enum http_status http_serve_nodes(void *arg, const struct http_request *request, struct text *body)
 {
     const struct http_routes *routes = arg;
@@ -115,6 +148,7 @@ enum http_status http_serve_nodes(void *arg, const struct http_request *request,
             text_try_printf(&text, "arbiter %s\n", node->id);
     }
     domains_print(cluster, &text);
+    protection_print(cluster, &text);
     if (!text.failed)
         text_append(body, text.data, text.len);
     free(text.data);

@@ -191,6 +191,31 @@ groups:
           summary: "A scrub on {{ $labels.instance }} has found {{ $value }} replica(s) with different data."
           runbook: /usr/share/doc/slotwire/docs/operations/alerts.md#slotwirereplicadiverged
 
+      # The counter can rise before the first scrape of a new process, so increase() would miss it.
+      - alert: SlotwireShardResumed
+        expr: |
+          slotwire_sync_resumes_total > 0
+          unless (
+            slotwire_sync_resumes_total == slotwire_sync_resumes_total offset 15m
+            and on (job, instance) resets(slotwire_uptime_seconds[15m]) == 0
+          )
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has resumed its shard from a copy that may lack acknowledged writes."
+          runbook: /usr/share/doc/slotwire/docs/operations/alerts.md#slotwireshardresumed
+
+      - alert: SlotwireShardUnprotected
+        expr: |
+          slotwire_sync_replication_reason_info
+          and on (job, instance) slotwire_sync_replication_unavailable == 1
+          and on (job, instance) slotwire_role_info{role="master"}
+          and on (job, instance) slotwire_connected_slaves > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The shard of {{ $labels.instance }} replicates asynchronously: {{ $labels.sync_replication_reason }}."
+          runbook: /usr/share/doc/slotwire/docs/operations/alerts.md#slotwireshardunprotected
+
       - alert: SlotwireReplicaLinkDown
         expr: slotwire_master_link_up == 0
         for: 5m

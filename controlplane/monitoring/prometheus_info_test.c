@@ -91,6 +91,14 @@ static void test_texts(void **state)
     expect_samples("no separator\r\n:\r\nerrorstat_\r\n", "");
 }
 
+static void test_sync_replication(void **state)
+{
+    expect_samples(
+        "sync_replication_mode:auto\r\nsync_replication_unavailable:1\r\nsync_resumes:2\r\n",
+        "sync_replication_mode_info{sync_replication_mode=\"auto\"} 1\n"
+        "sync_replication_unavailable 1\nsync_resumes_total 2\n");
+}
+
 static void test_injected_columns(void **state)
 {
     expect_samples("slave0:ip=a,1=x,=x,__name__=x,replica=x,port=1\r\n",
@@ -111,6 +119,7 @@ int main(void)
         cmocka_unit_test(test_unknown_fields),
         cmocka_unit_test(test_no_duplicate_samples),
         cmocka_unit_test(test_texts),
+        cmocka_unit_test(test_sync_replication),
         cmocka_unit_test(test_injected_columns),
     };
     return cmocka_run_group_tests_name("prometheus_info", tests, NULL, NULL);

@@ -81,6 +81,8 @@ function parseNodes(text) {
     domain: (id, name) => nodes.get(id).domain = name,
     voter: id => nodes.get(id).voter = true,
     arbiter: id => nodes.get(id).arbiter = true,
+    protected: (id, replicas) => nodes.get(id).inSync = Number(replicas),
+    unprotected: (id, ...cause) => nodes.get(id).unprotected = cause.join(" "),
     risk: (domain, id, ...cause) => risks.push({domain, shard: nodes.get(id), cause: cause.join(" ")}),
   };
   for (const words of text.split("\n").filter(Boolean).map(line => line.split(" "))) {
@@ -207,6 +209,11 @@ function memberRow(m, node, primary) {
 
 const slotCount = node => node.ranges.reduce((sum, [first, last]) => sum + last - first + 1, 0);
 
+function protectionNote({inSync, unprotected}) {
+  if (inSync) return element("p", {class: "good"}, `Protected: ${plural(inSync, "replica")} in sync.`);
+  return unprotected ? element("p", {class: "warn"}, `Not protected against lost writes: ${unprotected}.`) : "";
+}
+
 function drawCluster(m, nodes) {
   // A replica of a replica, or of an unknown node, gets a card of its own.
   const primaries = new Set(nodes.filter(node => !node.flags.has("slave")).map(node => node.id));
@@ -226,7 +233,7 @@ function drawCluster(m, nodes) {
     const members = [head, ...nodes.filter(node => node.primary === head.id && primaries.has(head.id))];
     return element("div", {class: "card shard", style: head.ranges.length ? colour(i) : "--shard:var(--line)"},
       element("h3", {}, title, element("small", {}, notes.filter(Boolean).join(", "))),
-      element("table", {}, ...members.map(node => memberRow(m, node, head))));
+      element("table", {}, ...members.map(node => memberRow(m, node, head))), protectionNote(head));
   }));
 }
 
@@ -315,6 +322,17 @@ function standbyFacts(m)
     ];
 }
 
+// As in the alert rules, a shard without replicas raises no warning.
+function syncWarnings(m) {
+  const resumes = m.value("sync_resumes_total");
+  return [
+    m.value("sync_replication_unavailable") && m.text("role") === "master" && m.value("connected_slaves") &&
+      `This shard replicates asynchronously: ${m.text("sync_replication_reason")}.`,
+    resumes && `This node has resumed its shard ${plural(resumes, "time")} without proof that its copy was complete. ` +
+      "Acknowledged writes may be lost; see the log.",
+  ].filter(Boolean);
+}
+
 // Returns a style and a text for each alarm, the most severe first.
 function alarms(m, nodes) {
   const daysLeft = sample => (sample.value - m.value("server_time_seconds")) / 86400;
@@ -330,7 +348,7 @@ function alarms(m, nodes) {
               : []),
       ...(m.text("site_role") in STOPPED_SITES ? [ [ "bad", STOPPED_SITES[m.text("site_role")] ] ]
                                                : []),
-      ...siteWarnings(m).map(text => ["warn", text]),
+      ...[...siteWarnings(m), ...syncWarnings(m)].map(text => ["warn", text]),
       ...(m.value("bond_degraded") ? [ [ "warn", "The bond has lost a member." ] ] : []),
       ...(m.value("duplicate_addresses")
               ? [ [ "bad", "Another host uses an IP address of this node; see the log." ] ]

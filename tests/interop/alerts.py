@@ -19,7 +19,7 @@ import sys
 import time
 import traceback
 
-from tests.lib import mock_nic
+from tests.lib import mock_nic, sync
 from tests.lib.cases import selected
 from tests.lib.cluster import ROOT, Failed, Ours, all_ok, end_with, expect, within
 from tests.lib.dnsmasq import Dnsmasq
@@ -397,6 +397,22 @@ def forced_voters(alerts):
     alerts.await_quiet(*CLUSTER)
 
 
+def resumed_shard(alerts):
+    """Both nodes of a shard crash without an AOF. The second time, the counter may have the same value as before."""
+    def crash():
+        for node in OWNER, STANDBY:
+            node.kill()
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            list(pool.map(Ours.start, (OWNER, STANDBY)))
+
+    primary = OWNER if field(OWNER, "role") == "master" else STANDBY
+    for _ in range(2):
+        sync.await_status(primary, replicas=1, stopped=0)
+        ok(primary, "SAVE")
+        alerts.cause(primary, "ShardResumed", crash)
+        alerts.await_quiet(*CLUSTER)
+
+
 def cluster_faults(alerts):
     def await_briefly(node, name):
         with contextlib.suppress(Failed):
@@ -422,6 +438,8 @@ def cluster_faults(alerts):
         loss = pool.submit(packet_loss, alerts, OWNER)
         saturation(alerts, BUSY)
         loss.result()
+    alerts.cause(OWNER, "ShardUnprotected", lambda: ok(OWNER, "CONFIG", "SET", "sync-replication", "auto"))
+    ok(OWNER, "CONFIG", "SET", "sync-replication", "no")
     alerts.cause(BUSY, "Restarted", repeat=restart)
     alerts.cause(STANDBY, "Failover", repeat=fail_over)
     with file_size_limit(OTHER_OWNER) as fill:
@@ -438,6 +456,7 @@ def cluster_faults(alerts):
     ok(BUSY, "CONFIG", "SET", "min-replicas-to-write", 0)
     stopped_shard(alerts)
     lost_voter(alerts)
+    resumed_shard(alerts)
     forced_voters(alerts)
 
 
@@ -514,6 +533,8 @@ def nodes_set_up():
     ok(OWNER, "CLUSTER", "ADDSLOTSRANGE", 0, 8191)
     ok(OTHER_OWNER, "CLUSTER", "ADDSLOTSRANGE", 8192, 16383)
     for epoch, node in enumerate(CLUSTER, 1):
+        ok(node, "CONFIG", "SET", "sync-replication", "no")  # two primaries are too few for auto, which raises an alert
+        node.append("slotwire.conf", "sync-replication no")
         ok(node, "CLUSTER", "SET-CONFIG-EPOCH", epoch)
     for node, other in itertools.combinations(CLUSTER, 2):
         ok(node, "CLUSTER", "MEET", other.host, other.port)

@@ -76,10 +76,23 @@ def cluster_create():
         ok(replica, "CLUSTER", "REPLICATE", primary.id())
 
 
+def protection(browser, primary):
+    """The primary is that of the second shard."""
+    for node in NODES:
+        ok(node, "CONFIG", "SET", "cluster-replica-no-failover", "no")
+    protected = "Protected: 1 replica in sync."
+    shows(browser, ".shard p", protected, protected, protected)
+    picture(browser, "cluster")
+    ok(primary, "CONFIG", "SET", "sync-replication", "no")
+    shows(browser, ".shard p", protected, "Not protected against lost writes: its primary has sync-replication no.", protected)
+    ok(primary, "CONFIG", "SET", "sync-replication", "auto")
+
+
 def failover(browser):
     old, new = PRIMARIES[1], REPLICAS[1]
     browser.open(url(NODES[0]))
-    shows(browser, ".shard", *["%d–%d ?%d slots %r primary online %r replica online lag %s\\d+ B"
+    shows(browser, ".shard", *["%d–%d ?%d slots %r primary online %r replica online lag %s\\d+ B "
+                               "Not protected against lost writes: no replica is in sync."
                                % (first, last, last - first + 1, primary, replica, "≈ " if first else "")
                                for (first, last), primary, replica in zip(RANGES, PRIMARIES, REPLICAS)])
     shows(browser, "#state", "healthy")
@@ -100,7 +113,7 @@ def failover(browser):
     old.start()
     shows(browser, ".shard:nth-child(2) tr", "%r primary online" % new, "%r replica online lag .*" % old)
     shows(browser, "#state", "healthy")
-    picture(browser, "cluster")
+    protection(browser, new)
 
     for node, zone in zip(NODES, "abcabb"):
         ok(node, "CONFIG", "SET", "availability-zone", "rack-" + zone, "cluster-replica-no-failover", "no")
@@ -165,6 +178,7 @@ def standby(browser):
     permit("+@all")
     facts("Site standby", r"Site lag \d+\.\d\d s", "Promotable yes")
     shows(browser, "#state", "healthy")
+    shows(browser, ".shard p", "Not protected against lost writes: fewer than three primaries have slots.*")
     picture(browser, "standby")
     within(PATIENCE_S, "the feeds stop",
            lambda: isinstance(STANDALONE.call("CLUSTER", "SITE", "PROMOTE", "FORCE", "ACCEPT-LOSS"), int))

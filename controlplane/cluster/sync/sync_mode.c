@@ -52,9 +52,8 @@ static bool voters_are_enough(uint32_t count, uint32_t all)
     return count >= SYNC_VOTERS_LEAST && count > all / 2;
 }
 
-const char *sync_mode_obstacle(const struct cluster *c)
+const char *cluster_sync_obstacle(const struct cluster *c, const struct cluster_node *primary)
 {
-    const struct cluster_node *primary = cluster_shard_of(c->self);
     for (uint32_t i = 0; i < c->node_count; i++) {
         const struct cluster_node *n = c->nodes[i];
         if ((n == primary || n->primary == primary) && is_foreign(c, n, nullptr))
@@ -68,6 +67,11 @@ const char *sync_mode_obstacle(const struct cluster *c)
                    : !voters_are_enough(foreign.all - foreign.passed, foreign.all))
         return "too many voters run Redis, Valkey or slotwire 0.6.0";
     return nullptr;
+}
+
+const char *sync_mode_obstacle(const struct cluster *c)
+{
+    return cluster_sync_obstacle(c, cluster_shard_of(c->self));
 }
 
 /* A node of unknown version could close the record a moment later. */

@@ -7,7 +7,6 @@
 #define PASS_US SECOND
 #define SCAN_US SECOND
 #define QUERY_US (200 * MS)
-#define TELL_ALL_NODES_MAX 128
 #define GREETINGS 5 /* a new node drops messages until it has completed its own handshake */
 
 static struct sync_message spread_of(const struct sync_record *record)
@@ -115,7 +114,7 @@ static bool is_told(const struct cluster *c, const struct sync_record *record,
     if (!sync_record_is_lenient(record))
         return n->sync.able;
     return sync_support_of(c, n) == SYNC_SUPPORTED &&
-           (c->node_count <= TELL_ALL_NODES_MAX || primary == c->self ||
+           (c->node_count <= SYNC_TELL_ALL_NODES_MAX || primary == c->self ||
             sync_witnesses_has(&record->witnesses, primary->id));
 }
 

@@ -4,14 +4,19 @@
 #include "cluster_types.h"
 #include "sync_record.h"
 
+/* In a larger cluster, a node may not know the current lenient record of another shard. */
+constexpr uint32_t SYNC_TELL_ALL_NODES_MAX = 128;
+
+struct cluster_node;
+
 /* The pointers are valid until the next step. */
 struct sync_status {
     enum sync_state state;
-    const char *reason; /* for the operator; empty if nothing is wrong */
-    bool on;            /* by the record */
+    const char *reason;  /* for the operator; empty if nothing is wrong */
+    bool on;             /* by the record */
     enum sync_mode mode; /* of the record, or else the configured one */
-    bool has_term;      /* a primary whose first record has been stored by the witnesses */
-    bool member;        /* this node and its incarnation are in the record */
+    bool has_term;       /* a primary whose first record has been stored by the witnesses */
+    bool member;         /* this node and its incarnation are in the record */
     /* With has_term, the last record that the witnesses have stored. Otherwise the newest known
      * record of this node's shard, or NULL. */
     const struct sync_record *record;
@@ -26,6 +31,8 @@ struct sync_status {
 };
 /* Walks the node table. */
 void cluster_sync_status(const struct cluster *c, struct sync_status *status);
+/* Returns why a primary's shard can have no lenient record, or nullptr. Walks the node table. */
+const char *cluster_sync_obstacle(const struct cluster *c, const struct cluster_node *primary);
 
 /* The functions below are cheap enough to call after every step. */
 

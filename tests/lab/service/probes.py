@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """The health checks as a rolling restart uses them, and metrics-bind. Runs in a lab of three cluster nodes."""
+from tests.lib import sync
 from tests.lib.cluster import STOCK_IP, Ours, all_ok, end_with, ok, within
 from tests.lib.resp import Error
 from tests.lib.scrape import get
@@ -47,10 +48,19 @@ def replica_in_resync():
     await_page(REPLICA.host, "/readyz/shard")
 
 
+def replica_that_cannot_be_elected():
+    """Under the default mode it leaves the in-sync set, and must not hold up a rolling restart."""
+    await_accepted(PRIMARY, "CLUSTER", "VOTERS", "SET", SPARE.id())
+    sync.await_status(REPLICA, mode="auto", state="in-sync")
+    ok(REPLICA, "CONFIG", "SET", "cluster-replica-no-failover", "yes")
+    sync.await_status(REPLICA, state="out-of-sync")
+    await_page(REPLICA.host, "/readyz/shard")
+    ok(REPLICA, "CONFIG", "SET", "cluster-replica-no-failover", "no")
+
+
 def replica_outside_the_in_sync_set():
     """The replica has its link, but cannot join the set while the only witness is stopped."""
     ok(REPLICA, "CLUSTER", "REPLICATE", SPARE.id())
-    await_accepted(PRIMARY, "CLUSTER", "VOTERS", "SET", SPARE.id())
     await_accepted(PRIMARY, "CONFIG", "SET", "sync-replication", "yes")
     within(PATIENCE_S, "the primary has a term", lambda: b"few-replicas" in PRIMARY.call("CLUSTER", "SYNC", "STATUS"))
     SPARE.pause()
@@ -74,6 +84,7 @@ def main():
     new_node(PRIMARY)
     shard_without_slots()
     replica_in_resync()
+    replica_that_cannot_be_elected()
     replica_outside_the_in_sync_set()
     host_address()
 
