@@ -66,6 +66,17 @@ def replica_that_cannot_be_elected():
     run("reconcile", *NODES[:6], "--replicas", 1, "--yes")
 
 
+def stalled_replica_rejoins():
+    for mode in "auto", "no":
+        create(6, "sync-replication " + mode)
+        replica, = replicas_of(NODES[0])
+        replica.pause()
+        await_run("check", NODES[0], code=AT_RISK, shows=["no replica that can be elected"])
+        replica.resume()
+        sync.await_status(NODES[0], replicas=1)
+        await_run("check", NODES[0])
+
+
 def mixed_cluster():
     create(6, own={3: [OLD]})
     mixed = primary_of(NODES[3])
@@ -141,6 +152,6 @@ def restarted_primary_gives_up_its_replica():
         await_value(primary, value)
 
 
-run_cases(creation_waits_for_the_in_sync_set, replica_that_cannot_be_elected, mixed_cluster, small_clusters,
-          draining_to_two_shards, waiting_shard_gets_its_primary_back, waiting_shard_gives_up_its_primary,
+run_cases(creation_waits_for_the_in_sync_set, replica_that_cannot_be_elected, stalled_replica_rejoins, mixed_cluster,
+          small_clusters, draining_to_two_shards, waiting_shard_gets_its_primary_back, waiting_shard_gives_up_its_primary,
           restarted_primary_gives_up_its_replica)

@@ -277,13 +277,15 @@ def unfit_at_creation():
 
 
 def copied_directory():
-    """A machine was started from a disk image of a replica, or of a primary."""
-    for role in 1, 0:
-        members = created(6, "abcabc", "appendonly yes", "appendfsync always")
+    """A machine was started from a disk image of a replica, or of a primary. In a shard with a record, the replica then
+    replaces that primary."""
+    for role, has_record in (1, True), (0, False), (0, True):
+        files = "appendonly yes", "debug-cluster-epochs-only " + ("no" if has_record else "yes")
+        members = created(6, "abcabc", *files, "appendfsync always")
         fill(members, "key", 30)
         shard, (witness, _), _ = shards_of(members[0])
         original = shard[role]
-        copy, = fresh(NODES[6:7], "abcabc"[members.index(original)], "appendonly yes")
+        copy, = fresh(NODES[6:7], "abcabc"[members.index(original)], *files)
         copy.kill()
         shutil.rmtree(copy.file("appendonlydir"))
         shutil.copytree(original.file(""), copy.file(""), ignore=shutil.ignore_patterns("slotwire.*"), dirs_exist_ok=True)
@@ -292,7 +294,8 @@ def copied_directory():
         listed = [copy if node is original else node for node in members]
         for _ in range(3):
             refusal(listed, "--prune", shows=["different nodes with one ID"])
-        run("reshard", witness, "--slots", 6000, "--to", shard[0].id(), "--yes", code=FAILED)
+        primary = shard[1 if role == 0 and has_record else 0]
+        run("reshard", witness, "--slots", 6000, "--to", primary.id(), "--yes", code=FAILED)
         original.kill()
         reconcile(listed, "--prune")
 
