@@ -126,6 +126,7 @@ struct sync_replica *sync_replica_admit(struct cluster *c, struct cluster_node *
     struct sync_replica *r = &lead->replicas[lead->replica_count++];
     *r = (struct sync_replica){
         .incarnation = incarnation, .admitted_us = c->now_us, .view_version = c->view_version + 1};
+    c->view_want = CLUSTER_WANT_NOW; /* with sync-replication no, the policy does not change */
     memcpy(r->id, n->id, sizeof(r->id));
     lead->lease_send_us = 0;
     return r;
