@@ -6,7 +6,7 @@ import contextlib
 import itertools
 import time
 
-from tests.lib.cluster import SLOTS, all_ok, ok, promote, within
+from tests.lib.cluster import SLOTS, all_ok, await_link, ok, promote, within
 from tests.lib.resp import Error
 from tests.lib.shard_writer import tag_in
 from tests.lib.stock import info_fields
@@ -126,6 +126,7 @@ def stalls_across_cut(cluster):
     one.resume()
     cluster.wait("the old primary replicates", lambda: follows(one, other)
                  and not isinstance(other.call("INCR", KEYS[1]), Error) and other.call("WAIT", 1, 1000) == 1)
+    await_link(one)
     other.pause()
     cluster.wait("the old primary leads", lambda: is_primary(one))
     other.resume()

@@ -6,7 +6,7 @@ import time
 from tests.lib import partition
 from tests.lib.cluster import Node, expect, ok
 from tests.lib.cluster_cli import AT_RISK, await_run, run
-from tests.lib.sites import DURABLE, NODES, SYNC, await_reply, boot, is_primary, run_cases, site
+from tests.lib.sites import DURABLE, EPOCHS_ONLY, NODES, SYNC, await_reply, boot, is_primary, run_cases, site
 from tests.lib.standby import clusters
 
 
@@ -89,10 +89,10 @@ def stranger_at_an_address():
 
 def empty_primary_with_a_standby():
     """The nodes exchange the site's record on each new link, which must not make the silent primary look alive."""
-    active, standby = clusters((3, 0, "cluster-node-timeout 1000"), (1, 0))
+    active, standby = clusters((3, 0, "cluster-node-timeout 1000", EPOCHS_ONLY), (1, 0))
     empty, voter, _ = active.nodes
     replica = NODES[4]
-    boot(replica, "cluster-node-timeout 1000")
+    boot(replica, "cluster-node-timeout 1000", EPOCHS_ONLY)
     ok(replica, "CLUSTER", "MEET", empty.host, empty.port)
     await_reply(replica, b"OK", "CLUSTER", "REPLICATE", empty.id())
     active.fill(30)
@@ -112,7 +112,7 @@ def empty_primary_with_a_standby():
 
 
 def lost_majority(restarts=False):
-    """Asynchronous primaries that return with older files would overwrite their replicas."""
+    """Primaries that return with older files would overwrite their replicas."""
     nodes = NODES[:6]
     for node in nodes:
         boot(node, "cluster-replica-no-failover yes")  # an empty primary's own request sometimes wins
@@ -128,9 +128,10 @@ def lost_majority(restarts=False):
     time.sleep(8)
     output = run("diagnose", first, code=AT_RISK, timeout=())
     expect("a start is the safest step", "Next:  start" in output, False)
-    heirs = [Node(host) for host in re.findall(r"Next:  redis-cli -h (\S+) -p 6379 CLUSTER FAILOVER TAKEOVER", output)]
+    way = "FORCE" if restarts else "TAKEOVER"  # an empty primary still votes
+    heirs = [Node(host) for host in re.findall(r"Next:  redis-cli -h (\S+) -p 6379 CLUSTER FAILOVER " + way, output)]
     for heir in heirs:
-        ok(heir, "CLUSTER", "FAILOVER", "TAKEOVER")
+        ok(heir, "CLUSTER", "FAILOVER", way)
     await_run("diagnose", first, shows=["Every shard serves"])
     expect("the keys", [heir.call("DBSIZE") for heir in heirs], [1, 1])
     for starter in starters:
