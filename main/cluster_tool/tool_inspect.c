@@ -98,7 +98,7 @@ static uint32_t index_of(const struct survey *s, const char *id)
 static bool id_next(const struct survey *s, const char **list, uint32_t *index)
 {
     char id[NODE_ID_SIZE];
-    size_t len = *list ? strcspn(*list, ",\r\n") : 0;
+    size_t len = *list && **list ? strcspn(*list, ",\r\n") : 0;
     if (len == 0)
         return false;
     snprintf(id, sizeof(id), "%.*s", (int)len, *list);
