@@ -29,8 +29,22 @@ static bool can_be_asked(const struct cluster *c, const struct cluster_node *n, 
     return n != c->self->primary && !is_one_way(n);
 }
 
+static bool is_available(const struct cluster *c, const struct cluster_node *n, const void *ctx)
+{
+    return !node_has(n, BUS_NODE_FAIL | BUS_NODE_PFAIL);
+}
+
+/* The witnesses lag behind the voters while the shard has no primary to replace them. */
+static bool lacks_witnesses(const struct cluster *c)
+{
+    return c->self->primary && node_has(c->self->primary, BUS_NODE_FAIL) &&
+           !sync_term_is_obtainable(c) && cluster_is_quorum(c, is_available, NULL);
+}
+
 static const char *candidate_obstacle(const struct cluster *c)
 {
+    if (lacks_witnesses(c))
+        return "this node cannot reach a majority of its shard's witnesses";
     bool one_way = false;
     for (uint32_t i = 0; i < c->node_count; i++)
         one_way |= node_votes(c, c->nodes[i]) && is_one_way(c->nodes[i]);
@@ -84,9 +98,9 @@ static void lead_report(const struct cluster *c, struct readiness *r)
         r->lead_override = lead_verdict_by_data(c, LEAD_BY_FORCE) == LEAD_ALLOWED
                                ? "CLUSTER FAILOVER FORCE"
                                : "CLUSTER FAILOVER TAKEOVER";
-    else if (is_outsider)
+    else if (is_outsider || (lacks_witnesses(c) && cluster_sync_is_strict(c)))
         r->lead_override = "CLUSTER SYNC ACCEPT-LOSS";
-    else if (lead_verdict(c, LEAD_BY_FORCE) != LEAD_ALLOWED || absent)
+    else if (lead_verdict(c, LEAD_BY_FORCE) != LEAD_ALLOWED || absent || lacks_witnesses(c))
         r->lead_override = "CLUSTER FAILOVER TAKEOVER";
     else if (verdict == LEAD_FORBIDDEN || verdict == LEAD_NEVER_SYNCED || verdict == LEAD_TOO_OLD)
         r->lead_override = "CLUSTER FAILOVER FORCE";

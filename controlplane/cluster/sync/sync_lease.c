@@ -5,7 +5,7 @@
 #include "sync_private.h"
 
 #define DRIFT_PART 20 /* of the length: the margin */
-#define RENEWALS 3    /* per length */
+#define RENEWAL_PERCENT 40 /* of the length: the interval */
 #define DETOUR_INTERVAL_US (50 * MS)
 #define OPENING_INTERVAL_US (10 * MS)
 #define DRAIN_US (5 * MS) /* for the lcores to send the last held replies */
@@ -21,7 +21,7 @@ uint64_t sync_lease_length_us(const struct cluster *c)
 
 uint64_t sync_lease_interval_us(const struct cluster *c)
 {
-    uint64_t us = sync_lease_length_us(c) / RENEWALS;
+    uint64_t us = sync_lease_length_us(c) * RENEWAL_PERCENT / 100;
     return us > MS ? us : MS;
 }
 
