@@ -79,7 +79,7 @@ static void manual_limit_set(struct cluster *c, uint64_t pause_us)
 static void manual_begin(struct cluster *c, enum manual_state state)
 {
     c->election.manual = state;
-    c->election.manual_asked = false;
+    c->election.manual_asked = c->election.manual_by_force = false;
     c->election.detour_us = 0;
     c->election.manual_begin_us = c->now_us;
     manual_limit_set(c, PAUSE_SHORTEST_US);
@@ -162,10 +162,9 @@ void election_admin_failover(struct cluster *c, const struct cluster_admin *admi
     }
     if (mode == LEAD_BY_FORCE) {
         cluster_log(c, LOG_LEVEL_WARNING, "Forced failover user request accepted.");
-        if (lead_verdict(c, mode) == LEAD_OUTSIDER)
-            sync_failover_force(c, c->now_us + c->config.manual_timeout_ms * MS);
-        else
-            manual_force(c);
+        manual_begin(c, MANUAL_READY);
+        c->election.manual_by_force = true;
+        election_advance(c);
     } else {
         cluster_log(c, LOG_LEVEL_WARNING, "Manual failover user request accepted.");
         manual_begin(c, MANUAL_STOPPING);
@@ -234,9 +233,22 @@ void manual_on_header(struct cluster *c, const struct cluster_node *sender,
     election_advance(c);
 }
 
+/* A replica may learn only during its election that it has left the in-sync set. */
+static void outsider_force(struct cluster *c)
+{
+    const struct election *e = &c->election;
+    if (e->manual != MANUAL_READY || !e->manual_by_force || cluster_sync_is_strict(c) ||
+        lead_verdict(c, LEAD_BY_FORCE) != LEAD_OUTSIDER ||
+        lead_verdict_by_data(c, LEAD_BY_FORCE) != LEAD_ALLOWED)
+        return;
+    manual_end(c);
+    sync_failover_force(c, c->now_us + c->config.manual_timeout_ms * MS);
+}
+
 void manual_catch_up(struct cluster *c)
 {
     struct election *e = &c->election;
+    outsider_force(c);
     pause_request(c);
     if (e->manual != MANUAL_CATCHING || !c->replication.synced ||
         c->replication.offset != e->manual_offset ||

@@ -77,6 +77,7 @@ struct election {
     uint64_t manual_begin_us, manual_end_us, manual_offset;
     uint64_t manual_limit_us;  /* manual_end_us is never extended beyond this */
     uint64_t manual_paused_us; /* when the primary last showed PAUSED */
+    bool manual_by_force;      /* the operator has run CLUSTER FAILOVER FORCE */
     bool manual_asked;         /* MFSTART was due; it waits until the reserved epoch is saved */
     uint64_t detour_us;        /* when MFSTART is also sent on the primary's link; 0: never */
 
