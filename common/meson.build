@@ -81,8 +81,8 @@ common_tests = {
   'unit': ['buffers/outbuf', 'bus/bus_codec', 'bus/bus_frame', 'bus/bus_pack', 'bus/bus_wire', 'check',
     'cluster/failure_domains', 'config/networks', 'config/priority_subnets', 'cpu/cpu', 'doctor/doctor_arguments', 'keyhash', 'log/log_format',
     'memory/allocator', 'memory/chain_table', 'memory/scratch', 'net/ip_addr', 'os/beside', 'os/clock', 'os/dir_sync',
-    'rdb/rdb', 'rdb/rdb_lzf', 'replication/replication_shared', 'resp/request', 'rng', 'text/double_shortest', 'text/numbers',
-    'text/text_format', 'users/pattern_shape', 'users/rules', 'users/users_file'],
+    'rdb/rdb', 'rdb/rdb_lzf', 'replication/copy_position', 'replication/replication_shared', 'resp/request', 'rng',
+    'text/double_shortest', 'text/numbers', 'text/text_format', 'users/pattern_shape', 'users/rules', 'users/users_file'],
   # With threads: again under ThreadSanitizer.
   'unit race-tsan': ['buffers/byte_chain', 'bus/cluster_view', 'bus/sync_acks', 'cluster/site_slots', 'config/config',
     'config/config_floating', 'log/log', 'mail/mailbox', 'memory/qsbr', 'metrics/metrics', 'net/name_lookup', 'tls/tls_context',

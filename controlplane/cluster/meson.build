@@ -49,12 +49,12 @@ cluster_test_lib = static_library('cluster_test', 'testing/cluster_test_net.c', 
 
 if cmocka.found()
   foreach path : ['admin/cluster_admin', 'admin/sync_operator', 'admin/voters',
-                  'core/cluster_death', 'core/cluster_probe',
+                  'core/cluster_death', 'core/cluster_detour', 'core/cluster_probe',
                   'core/cluster_slots', 'election/cluster_election', 'election/cluster_manual',
                   'election/cluster_migration', 'election/cluster_trouble', 'election/cluster_vote',
                   'gossip/cluster_failure', 'gossip/cluster_join', 'migration/open_slots', 'migration/slot_handover',
                   'migration/slot_jobs', 'print/cluster_fingerprint', 'print/cluster_ports', 'step/cluster_input',
-                  'sync/sync', 'sync/sync_slots',
+                  'sync/sync', 'sync/sync_mode', 'sync/sync_resume', 'sync/sync_slots', 'sync/sync_transfer',
                   'gossip/cluster_address', 'gossip/cluster_alert', 'gossip/cluster_records']
     test('cluster/' + fs.name(path),
       executable(fs.name(path) + '_test', path + '_test.c', link_with: cluster_test_lib,

@@ -224,6 +224,12 @@ static void record_fill(struct world *w, struct sync_message *m)
     record->on = bits & 0x18;
     record->closing = (bits & 0x38) == 0x38;
     record->minimum = bits >> 6;
+    unsigned mode = take(&w->in);
+    record->mode = record->on ? (enum sync_mode)(mode % 3) : SYNC_MODE_NO;
+    record->departed = (struct sync_position){mode >> 6, mode >> 2 & 15};
+    record->has_holdings = mode & 32;
+    if (record->has_holdings)
+        slots_fill(&w->in, record->slots);
     for (unsigned i = 0; i < NODES; i++) {
         if (!(members >> i & 1))
             continue;
@@ -237,7 +243,7 @@ static void record_fill(struct world *w, struct sync_message *m)
 /* An answer repeats the last request, because the state ignores any other. */
 static void sync_write(struct world *w, struct bus_writer *writer, const char *sender)
 {
-    unsigned type = SYNC_PREPARE + take(&w->in) % (SYNC_YIELD + 1 - SYNC_PREPARE);
+    unsigned type = SYNC_PREPARE + take(&w->in) % (SYNC_COPY + 1 - SYNC_PREPARE);
     unsigned bits = take(&w->in);
     struct sync_message m = {.flags = take(&w->in),
                              .term.number = 1 + take(&w->in) % 8,
@@ -248,6 +254,12 @@ static void sync_write(struct world *w, struct bus_writer *writer, const char *s
                              .wait_set = {1}};
     memcpy(m.shard, bits & 8 ? ids[1] : cluster_self_shard_id(w->c), sizeof(m.shard));
     memcpy(m.term.node, sender, sizeof(m.term.node));
+    if (bits & 64) {
+        m.flags |= take(&w->in) << 8;
+        m.position = (struct sync_position){take(&w->in) % 8, take(&w->in)};
+    }
+    if (type == SYNC_COPY)
+        m.sequence = w->c->sync.resume.round;
     if (bits & 16)
         m.promised = m.term;
     if (bits & 32)
@@ -286,6 +298,44 @@ static void voters_write(struct world *w, struct bus_writer *writer)
     free(text.data);
 }
 
+static void transfer_write(struct world *w, struct bus_writer *writer)
+{
+    char text[32];
+    unsigned bits = take(&w->in), first = take(&w->in) * 64;
+    snprintf(text, sizeof(text), "%u-%u", first, first + take(&w->in));
+    struct slice payload = slice_str(text);
+    payload.len -= bits & 6 ? 0 : (bits >> 3) % payload.len;
+    bus_write_module(writer, CLUSTER_MODULE_ID, bits & 1 ? SYNC_SEIZE : SYNC_BEQUEST, payload);
+}
+
+/* Wraps a message of any sender, which may be truncated or have a damaged byte. */
+static void detour_write(struct world *w, struct bus_writer *writer)
+{
+    static uint8_t buf[BUS_NAME_SIZE + 4096];
+    static const uint8_t slots[BUS_SLOTS_SIZE];
+    unsigned bits = take(&w->in);
+    const struct bus_header h = {.type = BUS_MODULE,
+                                 .flags = BUS_NODE_MASTER,
+                                 .current_epoch = take(&w->in),
+                                 .sender = (const uint8_t *)ids[take(&w->in) % NODES],
+                                 .slots = slots};
+    struct bus_writer inner;
+    memcpy(buf, ids[take(&w->in) % NODES], BUS_NAME_SIZE);
+    bus_write_begin(&inner, buf + BUS_NAME_SIZE, sizeof(buf) - BUS_NAME_SIZE, &h);
+    if (bits & 2)
+        sync_write(w, &inner, (const char *)h.sender);
+    else
+        handover_write(w, &inner);
+    size_t skipped = bits & 1 ? 0 : BUS_NAME_SIZE;
+    size_t len = BUS_NAME_SIZE + bus_write_end(&inner) - skipped;
+    if (bits >> 5 == 6)
+        buf[BUS_NAME_SIZE + take(&w->in)] ^= (uint8_t)take(&w->in);
+    if (bits >> 5 == 7)
+        len = len * take(&w->in) / 256;
+    bus_write_module(writer, CLUSTER_MODULE_ID, bits & 1 ? DETOUR_FORWARD : DETOUR_DELIVER,
+                     slice_from(buf + skipped, len));
+}
+
 static void frame_body(struct world *w, struct bus_writer *writer, unsigned type,
                        const char *sender)
 {
@@ -315,6 +365,8 @@ static void frame_body(struct world *w, struct bus_writer *writer, unsigned type
         voters_write(w, writer);
     } else if (type == BUS_MODULE && take(&w->in) & 1) {
         records_write(w, writer);
+    } else if (type == BUS_MODULE && take(&w->in) & 1) {
+        (take(&w->in) & 1 ? detour_write : transfer_write)(w, writer);
     } else if (type == BUS_MODULE) {
         handover_write(w, writer);
     }
@@ -488,6 +540,9 @@ static void operation(struct world *w)
                                                          .synced = what & 32,
                                                          .contact_us = w->now_us,
                                                          .incarnation = 3 - what / 64};
+        event.replication.copy.label = cluster_sync_label(w->c, w->c->sync.label_incarnation);
+        event.replication.copy.offset = event.replication.offset;
+        event.replication.appointed = event.replication.offset == UINT8_MAX;
         step(w, event);
         break;
     case 8:
@@ -521,7 +576,10 @@ static void world_init(struct world *w)
     memcpy(config.ip, addresses[0], strlen(addresses[0]));
     memset(nodes, 0, sizeof(nodes));
     unsigned role = take(&w->in);
-    config.sync_replication = role & 2;
+    const enum sync_mode lenient = role & 16 ? SYNC_MODE_NO : SYNC_MODE_AUTO;
+    config.sync_replication = role & 2 ? SYNC_MODE_YES : lenient;
+    config.epochs_only = (role & 96) == 96;
+    config.sync_resume_timeout_s = role >> 7;
     config.sync_switch_off = (role & 14) == 12;
     for (unsigned i = 0; i < NODES; i++) {
         snprintf(ids[i], sizeof(ids[i]), "%040x", 0x1000 + i);
