@@ -151,7 +151,8 @@ static bool serves(struct creation *c, uint32_t index, struct tool_client *clien
         return false;
     if (member_number(m, "sync_replication_stopped"))
         return not_yet(client, "does not serve; see CLUSTER SYNC STATUS");
-    return !member_awaits_record(m) ||
+    bool is_starting = c->map.nodes[index].strict ? !member_has_record(m) : member_awaits_record(m);
+    return !is_starting ||
            not_yet(client, "has not started synchronous replication; see CLUSTER SYNC STATUS");
 }
 
