@@ -145,6 +145,20 @@ static void a_rolled_back_primary_without_replicas_loses_its_record(void **state
     AWAIT(4000, !cluster_sync_record(test_net_node(net, 1), shard)->on && answers(0, 0));
 }
 
+/* The primary has writes that the replica lacks, and cannot report its position. */
+static void an_outsider_does_not_replace_a_rolled_back_primary(void **state)
+{
+    for (unsigned was_removed = 0; was_removed < 2; was_removed++, end(state)) {
+        begin(4, 8);
+        test_net_power_cut(net, 4, 5);
+        test_net_run(net, was_removed ? 600 : 0);
+        restart_as(0, true);
+        test_net_restart(net, 4);
+        HOLDS(4000, !cluster_is_primary(test_net_node(net, 4)));
+        assert_true(!status(4).on && answers(0, 0));
+    }
+}
+
 static void the_modes_follow_each_other_in_one_term(void **state)
 {
     static const enum sync_mode modes[] = {SYNC_MODE_NO, SYNC_MODE_AUTO, SYNC_MODE_YES,
@@ -203,6 +217,7 @@ int main(void)
         TEST(the_last_upgrade_opens_the_record_without_a_pause),
         TEST(a_rolled_back_replica_closes_the_record),
         TEST(a_rolled_back_primary_without_replicas_loses_its_record),
+        TEST(an_outsider_does_not_replace_a_rolled_back_primary),
         TEST(the_modes_follow_each_other_in_one_term),
         TEST(a_successor_inherits_only_yes),
         TEST(leaving_yes_closes_the_record_for_an_old_node),

@@ -228,6 +228,11 @@ void sync_resume_advance(struct cluster *c)
     bool is_appointed = c->sync.appointed && node_is_primary(c->self) &&
                         sync_same_id(record->term.node, c->self->id);
     r->obstacle = is_appointed ? nullptr : obstacle_find(c, record);
+    /* Such a primary cannot report its position, and may have writes that this copy lacks. */
+    const struct cluster_node *primary = c->self->primary;
+    if (!r->obstacle && primary && sync_node_works(primary) &&
+        sync_support_of(c, primary) == SYNC_UNSUPPORTED)
+        sync_record_void(c, record, "its primary runs Redis, Valkey or slotwire 0.6.0");
 }
 
 void sync_resume_report(struct cluster *c)
