@@ -146,7 +146,7 @@ void sync_record_void(struct cluster *c, const struct sync_record *record, const
     sync_record_refresh(c, &off);
 }
 
-static bool has_working_member(const struct cluster *c, const struct sync_record *record)
+bool sync_record_has_working_member(const struct cluster *c, const struct sync_record *record)
 {
     for (uint32_t i = 0; i < record->member_count; i++) {
         const struct cluster_node *n = cluster_node_find(c, record->members[i].id);
@@ -163,7 +163,7 @@ void sync_mode_scan(struct cluster *c)
         if (!node_has_slots(n) || !is_foreign(c, n, nullptr) || !sync_node_works(n))
             continue;
         const struct sync_record *record = cluster_sync_record(c, n->shard_id);
-        if (sync_record_is_lenient(record) && !has_working_member(c, record))
+        if (sync_record_is_lenient(record) && !sync_record_has_working_member(c, record))
             sync_record_void(c, record, "its primary runs Redis, Valkey or slotwire 0.6.0");
     }
 }

@@ -44,6 +44,8 @@ void sync_mode_draft(const struct cluster *c, struct sync_record *next);
 struct sync_record sync_record_voided(const struct sync_record *record);
 /* Ends the record of a shard whose primary cannot do that. A later term overrides this. */
 void sync_record_void(struct cluster *c, const struct sync_record *record, const char *cause);
+/* Returns true if a member is neither suspected nor another server, whatever its incarnation. */
+bool sync_record_has_working_member(const struct cluster *c, const struct sync_record *record);
 /* Ends the records of the shards that another server leads. */
 void sync_mode_scan(struct cluster *c);
 

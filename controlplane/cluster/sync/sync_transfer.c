@@ -78,7 +78,9 @@ static void seizure_advance(struct cluster *c, const struct sync_record *record,
     struct sync_transfer *t = &c->sync.transfer;
     const struct cluster_node *owner = primary_of(c, record->shard);
     if (!owner) {
-        sync_record_void(c, record, "it has failed, and the operator has reassigned its slots");
+        /* Without the record, the shard could continue from a less complete copy. */
+        if (!sync_record_has_working_member(c, record))
+            sync_record_void(c, record, "it has failed, and the operator has reassigned its slots");
         return;
     }
     uint8_t wanted[BUS_SLOTS_SIZE];

@@ -113,6 +113,19 @@ static void the_slot_of_a_lost_shard_can_be_reassigned(void **state)
     expect_owner(2);
 }
 
+/* Without the record, a less complete copy could lead the shard. */
+static void a_shard_with_a_working_member_keeps_its_record(void **state)
+{
+    test_net_power_cut(net, 0, 5);
+    test_net_power_cut(net, 3, 0);
+    test_net_restart(net, 3);
+    AWAIT(4000, test_net_flags(net, 2, 0) & BUS_NODE_FAIL);
+    (void)test_net_command(net, 2, "setslot %u node %s", SLOT, id(2));
+    HOLDS(3000, status(3).on);
+    test_net_restart(net, 0);
+    AWAIT(5000, answers(3, 0));
+}
+
 static void a_strict_shard_gives_up_no_slot(void **state)
 {
     CONFIGURE(0, sync_replication, SYNC_MODE_YES);
@@ -170,6 +183,7 @@ int main(void)
         TEST(a_greater_epoch_seizes_the_slot),
         TEST(a_seizure_in_a_minority_is_undone),
         TEST(the_slot_of_a_lost_shard_can_be_reassigned),
+        TEST(a_shard_with_a_working_member_keeps_its_record),
         TEST(a_strict_shard_gives_up_no_slot),
         TEST(invalid_requests_move_nothing),
         TEST(a_release_that_no_node_takes_up_is_undone),
