@@ -9,7 +9,7 @@ loading_dep = declare_dependency(
   link_with: loading_lib,
   dependencies: repl_replica_dep)
 
-node_tests += {'loading/boot_load': files('boot_load_test.c')}
+node_tests += {'loading/boot_load': files('boot_load_test.c'), 'loading/boot_position': files('boot_position_test.c')}
 
 if cmocka.found()
   test('loading/aof_tail',
