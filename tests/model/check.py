@@ -189,7 +189,7 @@ MUTANTS = {
     "resume_from_any_copy": ("two_copies", "no_lost_write"),
     "compare_only_offsets": ("two_copies", "no_lost_write"),
     "resume_beside_intact_member": ("two_copies", "no_lost_write"),
-    "reports_before_prepare": ("two_copies", "no_lost_write"),
+    "resume_under_newer_record": ("two_copies", "no_lost_write"),
     "resume_on_one_report": ("three_copies", "no_lost_write"),
     "ignore_former_members": ("two_copies", "no_lost_write"),
     "first_record_forgets_members": ("two_copies", "no_lost_write"),

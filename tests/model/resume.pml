@@ -3,7 +3,11 @@
  *
  * sync_replication.pml shows that the witnesses behave like one register, which is atomic here. The
  * log is modelled instead: each entry has the term that wrote it, and a crash keeps any prefix. One
- * arbitrary answer is tracked. Any node may stand at any time, and reports may be delayed. */
+ * arbitrary answer is tracked. Any node may seek a term at any time, and reports may be old.
+ *
+ * A node first asks for the positions, and then sends PREPARE with the record under which it has
+ * asked. A witness with a newer record refuses, so a change of the record voids the reports. Only one
+ * node collects reports at a time: to it, a rival is either a PREPARE or a change of the record. */
 
 #include "parameters.pml"
 
@@ -30,6 +34,8 @@ byte saved_term[NODES_MAX];
 byte intact;                  /* the members that still have the incarnation in the record */
 byte leading[NODES_MAX];      /* a term whose first record is stored; 0: none */
 byte candidate, ballot;       /* the node with the highest promise, while ballot is not 0 */
+bit resumes;                  /* the witnesses have granted that promise to a chosen copy */
+byte asker;                   /* the node that collects reports, while `reported` is not 0 */
 byte reported, best;          /* the nodes that have answered it, and their greatest position */
 
 /* History, for the bounds and the properties. */
@@ -44,17 +50,43 @@ byte writes, crashes, changes;
 #define MUST_REPORT(n) \
     ((POSITION(copy[n]) < departed && !MUTANT(ignore_former_members) -> ALL : members) & ~BIT(n))
 
+#define REPORTED(n) (asker == (n) -> reported : 0)
+#define IS_CHOSEN(n) \
+    ((MUTANT(resume_on_one_report) && REPORTED(n) != 0 || (MUST_REPORT(n) & ~REPORTED(n)) == 0) && \
+     (asker != (n) || POSITION(copy[n]) >= best || MUTANT(resume_from_any_copy)))
+
+inline reports_forget()
+{
+    asker = 0;
+    reported = 0;
+    best = 0
+}
+
+inline record_change()
+{
+    if
+    :: !MUTANT(resume_under_newer_record) -> reports_forget()
+    :: else
+    fi
+}
+
 inline depart(p, dropped)
 {
+    record_change();
     departed = ((dropped) != 0 -> MAX(departed, POSITION(copy[p])) : departed);
     members = members & ~(dropped);
     intact = intact & members
 }
 
-inline reports_forget()
+/* It supersedes an earlier candidate, whose first record the witnesses would refuse. */
+inline prepare(n, is_chosen)
 {
-    reported = 0;
-    best = 0
+    promised++;
+    saved_term[n] = promised;
+    leading[n] = 0;
+    candidate = n;
+    ballot = promised;
+    resumes = is_chosen
 }
 
 /* The first record of a term lists only its primary. The others join again. */
@@ -67,7 +99,7 @@ inline lead(n)
     leading[n] = ballot;
     ballot = 0;
     candidate = 0;
-    reports_forget()
+    resumes = 0
 }
 
 inline crash(n, length)
@@ -77,7 +109,11 @@ inline crash(n, length)
     intact = intact & ~BIT(n);
     holders = holders & ~(!EXTENDS(copy[n], answered) << n);
     leading[n] = 0;
-    ballot = (candidate == n -> 0 : ballot)
+    ballot = (candidate == n -> 0 : ballot);
+    if
+    :: asker == n -> reports_forget()
+    :: else
+    fi
 }
 
 proctype node(byte n)
@@ -104,32 +140,17 @@ end:
     :: d_step { crashes < CRASHES && LENGTH(copy[n]) > 1 -> crash(n, 1) }
     :: d_step { crashes < CRASHES && LENGTH(copy[n]) > 0 -> crash(n, 0) }
 
-    /* PREPARE. It supersedes an earlier candidate, whose first record the witnesses would refuse. */
+    /* PREPARE of a member, or of a node that will not get to store a record. */
+    :: d_step { promised < TERMS -> prepare(n, 0) }
+    /* PREPARE with SYNC_RESUMES. */
     :: d_step {
-        promised < TERMS ->
-        promised++;
-        saved_term[n] = promised;
-        leading[n] = 0;
-        candidate = n;
-        ballot = promised;
-        if
-        :: !MUTANT(reports_before_prepare) -> reports_forget()
-        :: else
-        fi
-    }
-    /* A member that has its incarnation does not report. It stands itself. */
-    :: d_step {
-        (ballot != 0 && candidate != n || MUTANT(reports_before_prepare)) && !HAS(reported, n) &&
-        (!HAS(intact, n) || MUTANT(resume_beside_intact_member)) ->
-        reported = reported | BIT(n);
-        best = MAX(best, POSITION(copy[n]))
+        promised < TERMS && !HAS(intact, n) && IS_CHOSEN(n) ->
+        REACHED(resumed_without_former_member, holders != 0 && departed != 0 && REPORTED(n) == 0);
+        prepare(n, 1)
     }
     :: d_step { ballot != 0 && candidate == n && HAS(intact, n) -> lead(n) }
     :: d_step {
-        ballot != 0 && candidate == n && !HAS(intact, n) &&
-        (MUTANT(resume_on_one_report) && reported != 0 || (MUST_REPORT(n) & ~reported) == 0) &&
-        (POSITION(copy[n]) >= best || MUTANT(resume_from_any_copy)) ->
-        REACHED(resumed_without_former_member, holders != 0 && departed != 0 && reported == 0);
+        ballot != 0 && candidate == n && resumes ->
         REACHED(resumed_from_former_member, holders != 0 && !HAS(members, n));
         REACHED(resumed_after_loss, answered != 0 && !EXTENDS(copy[n], answered));
         lead(n)
@@ -141,11 +162,19 @@ end:
     (LEADS(p) && (saved_term[r] <= leading[p] || MUTANT(follow_older_term)) && \
      !(ballot != 0 && candidate == r))
 
-/* What passes between a primary p and another node r. */
+/* What passes between a node p, mostly as a primary, and another node r. */
 proctype pair(byte p, r)
 {
 end:
     do
+    /* SYNC_COPY_QUERY. A member that has its incarnation reports no position, and takes over. */
+    :: d_step {
+        !HAS(intact, p) && promised < TERMS && !HAS(REPORTED(p), r) &&
+        (!HAS(intact, r) || MUTANT(resume_beside_intact_member)) ->
+        reported = REPORTED(p) | BIT(r);
+        best = MAX((asker == p -> best : 0), POSITION(copy[r]));
+        asker = p
+    }
     /* The stream, or a full resync of a node that is not in the set. */
     :: d_step {
         FOLLOWS(r, p) && (copy[r] != copy[p] || saved_term[r] < leading[p]) &&
@@ -158,6 +187,7 @@ end:
     :: d_step {
         MAY_STORE(p) && !HAS(members, r) && copy[r] == copy[p] && saved_term[r] == leading[p] ->
         changes++;
+        record_change();
         members = members | BIT(r);
         intact = intact | BIT(r)
     }
