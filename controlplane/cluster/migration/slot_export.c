@@ -257,7 +257,7 @@ static void doubt_alarm(struct cluster *c, struct slot_job *job)
                   "Slot migration %.8s is in doubt: its slots are not served until the shard of "
                   "node %s answers. If it never will, use CLUSTER %s",
                   job->name, job->peer,
-                  cluster_sync_on(c) ? "SYNC ACCEPT-LOSS" : "CANCELSLOTMIGRATIONS FORCE");
+                  cluster_sync_is_strict(c) ? "SYNC ACCEPT-LOSS" : "CANCELSLOTMIGRATIONS FORCE");
 }
 
 /* Clients get an error from now on, instead of waiting without a limit. */
