@@ -62,12 +62,24 @@ enum sim_end {
     SIM_END_CLOSED, /* by command: it closes them itself */
 };
 
+enum sim_mode : uint8_t {
+    SIM_MODE_AUTO,   /* the default: sync-replication auto */
+    SIM_MODE_NO,     /* shards have records, but no reply waits */
+    SIM_MODE_EPOCHS, /* every slotwire node acts like release 0.6.0, so no shard has a record */
+    SIM_MODE_DRAWN,  /* for a random run: its seed selects one of the others */
+};
+extern const char *const sim_mode_words[SIM_MODE_DRAWN + 1];
+
 /* What a run shall do: the rest follows from the seed. */
 struct sim_options {
     uint64_t seed;
     unsigned nodes, primaries;
     uint32_t stock_mask; /* bit i: node i is a stock node; the first 32 */
     bool all_stock;
+    enum sim_mode mode;
+    uint32_t epochs_mask; /* bit i: node i starts like release 0.6.0, whatever the mode */
+    bool reconfigures;    /* faults also upgrade nodes, roll them back, and change their mode */
+    bool fsync_always;    /* a node keeps its data and its incarnation in every crash */
     uint32_t timeout_ms;
     enum cluster_spread spread;
     bool blank;     /* nodes that know nobody; else they start as a cluster */
@@ -107,11 +119,35 @@ struct sim_replica {
     char following[BUS_NAME_SIZE + 1]; /* empty: nobody */
     char last[BUS_NAME_SIZE + 1];      /* whose history the data is of */
     bool up, syncing, synced, has_data;
+    bool needs_resync; /* it has lost its replication ID in a crash */
     uint64_t contact_us, offset, lag_us;
     struct sim_write *head, *sync_head;
     uint32_t primary_life; /* when the link began */
     bool former_synced;    /* before the last promotion */
     uint64_t former_contact_us;
+};
+
+/* The last offset that a replica has reported to this primary. */
+struct sim_ack {
+    const struct sim_node *replica;
+    uint64_t incarnation, offset, at_us;
+};
+constexpr unsigned SIM_ACKS = 16;
+
+/* The state of sim_sync.h. */
+struct sim_copy {
+    uint64_t incarnation; /* 0: the node is down, or in a full resync */
+    uint64_t label;       /* with `fixed`, as in struct copy_tracker */
+    struct copy_position fixed, snapshot_position;
+    struct sim_write *durable_head; /* at the last fsync */
+    struct copy_position durable_position;
+    uint64_t fsync_us; /* of the next one */
+    bool wants_resync;
+    struct sync_policy policy; /* of the newest view */
+    struct sim_ack acks[SIM_ACKS];
+    struct sim_write *held;    /* a list of the writes whose replies wait */
+    struct sync_counts counts; /* as the judge last saw them */
+    bool is_forced;            /* an operator has accepted a loss, and it has not won a term yet */
 };
 
 struct sim_node {
@@ -143,6 +179,7 @@ struct sim_node {
     struct cluster_pong *pong;
     bool pausing, parked; /* PAUSE: asked for; writes have stopped */
     struct sim_replica replica;
+    struct sim_copy copy;
     uint32_t *keys;      /* by slot */
     uint64_t opposed_us; /* since when others within reach know a successor; 0: none does */
     int64_t wall_skew_ms;
@@ -211,7 +248,7 @@ struct sim {
         carries_us; /* on the links that nodes open, so much goes before each frame; 0: nothing */
     struct sim_conn *conns;
     struct sim_segment *spare_segments;
-    uint64_t admin_next;
+    uint64_t admin_next, incarnations;
     bool clients;
     struct sim_move move;
     uint8_t moved[BUS_SLOTS_SIZE]; /* slots that were on their way once */
@@ -226,6 +263,8 @@ struct sim {
 
 /* ---- sim_world.c ---- */
 struct sim *sim_new(const struct sim_options *options);
+/* Returns `mode`, or for SIM_MODE_DRAWN one that depends on the seed, mostly SIM_MODE_AUTO. */
+enum sim_mode sim_mode_draw(enum sim_mode mode, uint64_t seed);
 void sim_free(struct sim *sim);
 void sim_run(struct sim *sim, uint64_t us);
 /* True: done() became true within us. */
@@ -322,6 +361,8 @@ void sim_shell_frame(struct sim_node *node, cluster_link_id id, struct slice fra
 /* A frame that nobody sent. */
 void sim_shell_inject(struct sim_node *node, cluster_link_id id, struct slice frame);
 /* An lcore would execute a write to this slot now. */
+bool sim_shell_executes(const struct sim_node *node, unsigned lcore, unsigned slot);
+/* It also has the lease of its shard, if the reply needs one. */
 bool sim_shell_serves(const struct sim_node *node, unsigned lcore, unsigned slot);
 
 /* ---- sim_disk.c ---- */
@@ -337,6 +378,8 @@ void sim_disk_free(struct sim_disk *disk);
 /* ---- sim_cluster.c: making clusters, and whether all is well ---- */
 /* Files as if the cluster had always been. */
 void sim_cluster_form(struct sim *sim);
+/* Returns sim->shared, adapted to this node until the next call. */
+const struct nodes_conf *sim_cluster_shared_file(struct sim_node *node);
 void sim_cluster_forget(struct nodes_conf *conf);
 /* As redis-cli --cluster create does; true: it worked within the time. */
 bool sim_cluster_create(struct sim *sim);

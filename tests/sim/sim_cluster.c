@@ -5,9 +5,12 @@
 #include "sim.h"
 #include "sim_data.h"
 #include "sim_probe.h"
+#include "sim_sync.h"
 
 #define STEP_US (20 * SECOND) /* for each step of a creation */
 #define REST_US (2 * SECOND)
+/* From this size, the shards of a measured cluster begin with a record. */
+constexpr unsigned OPENED_PRIMARIES_LEAST = 100;
 
 /* ---- as if it had always been ---- */
 
@@ -72,6 +75,59 @@ void sim_cluster_form(struct sim *sim)
     for (unsigned i = 0; i < sim->count; i++)
         file_write(sim, conf, i);
     sim_cluster_forget(conf);
+}
+
+static void member_add(struct sync_record *record, const struct nodes_conf *conf, unsigned i)
+{
+    struct sync_member *member = &record->members[record->member_count++];
+    memcpy(member->id, conf->nodes[i].id, sizeof(member->id));
+    member->incarnation = SIM_INCARNATION_FIRST + i;
+}
+
+/* The witnesses are the following primaries, until the shard replaces them by its own choice. */
+static void register_fill(const struct sim *sim, struct sync_register *stored, unsigned shard)
+{
+    const struct nodes_conf *conf = sim->shared;
+    const struct nodes_conf_node *primary = &conf->nodes[shard];
+    unsigned primaries = sim->options.primaries;
+    struct sync_record *record = &stored->record;
+    *record = (struct sync_record){.term.number = 1,
+                                   .version = 1,
+                                   .on = true,
+                                   .mode = sim->nodes[shard].config.sync_replication,
+                                   .has_holdings = true};
+    memcpy(record->shard, primary->shard_id, sizeof(record->shard));
+    memcpy(record->term.node, primary->id, sizeof(record->term.node));
+    memcpy(record->slots, primary->slots, sizeof(record->slots));
+    for (unsigned i = shard; i < sim->count; i += primaries)
+        member_add(record, conf, i);
+    for (; record->witnesses.count < SYNC_WITNESSES_MAX; record->witnesses.count++)
+        memcpy(record->witnesses.ids[record->witnesses.count],
+               conf->nodes[(shard + record->witnesses.count) % primaries].id, BUS_NAME_SIZE);
+    memcpy(stored->shard, record->shard, sizeof(stored->shard));
+    stored->promised = record->term;
+    stored->listed_as = 0;
+}
+
+const struct nodes_conf *sim_cluster_shared_file(struct sim_node *node)
+{
+    static struct sync_register registers[SYNC_WITNESSES_MAX];
+    const struct sim *sim = node->sim;
+    struct nodes_conf *conf = sim->shared;
+    unsigned primaries = sim->options.primaries;
+    for (unsigned i = 0; i < sim->count; i++)
+        conf->nodes[i].flags &= (uint16_t)~BUS_NODE_MYSELF;
+    conf->nodes[node->index].flags |= BUS_NODE_MYSELF;
+    conf->myself = node->index;
+    /* A first record goes to all voters, which would take a large cluster hours of CPU time. */
+    if (!sim_sync_applies(node) || primaries < OPENED_PRIMARIES_LEAST)
+        return conf;
+    node->copy.incarnation = SIM_INCARNATION_FIRST + node->index;
+    conf->registers = registers;
+    conf->register_count = node->index < primaries ? SYNC_WITNESSES_MAX : 1;
+    for (unsigned i = 0; i < conf->register_count; i++)
+        register_fill(sim, &registers[i], (node->index + primaries - i) % primaries);
+    return conf;
 }
 
 void sim_cluster_forget(struct nodes_conf *conf)

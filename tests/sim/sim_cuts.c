@@ -154,9 +154,13 @@ static struct sim *run_begin(const struct sim_cuts_run *run, struct sim_options 
     options.seed = run->number;
     options.mutant = run->mutant;
     options.trace = run->trace;
+    options.mode = sim_mode_draw(run->mode, run->number);
+    /* The promises assume that a restarted node can still lead its shard. */
+    options.fsync_always = true;
     struct sim *sim = sim_new(&options);
-    snprintf(replay, sizeof(replay), "sim --cuts %s --seed %llu --mutant %s --trace", flag,
-             (unsigned long long)run->number, sim_mutant_rows[run->mutant].word);
+    snprintf(replay, sizeof(replay), "sim --cuts %s --seed %llu --mode %s --mutant %s --trace",
+             flag, (unsigned long long)run->number, sim_mode_words[options.mode],
+             sim_mutant_rows[run->mutant].word);
     sim_trace_watch(sim, replay);
     sim->clients = true;
     sim_later(sim, NULL, SIM_CLIENT, 0, 0);

@@ -1,10 +1,11 @@
 /* Runs with lasting cuts, which sim_promises.h judges. A run that fails ends the process. */
 #pragma once
-#include <stdint.h>
+#include "sim.h"
 
 struct sim_cuts_run {
     uint64_t number; /* a case, or a seed */
     unsigned mutant;
+    enum sim_mode mode;
     bool trace;
 };
 

@@ -5,6 +5,7 @@
 #include "sim_check.h"
 #include "sim_mutant.h"
 #include "sim_probe.h"
+#include "sim_sync.h"
 
 #define TICK_US (100 * MS)
 #define CLIENT_SHORTEST_US (10 * MS)
@@ -19,6 +20,8 @@ struct promotion {
     uint64_t at_us;
     unsigned shard, node;
     const struct sim_write *head;
+    bool forced;
+    bool by_epochs; /* the shard's record was closed, or the node cannot have one */
 };
 
 struct sim_data {
@@ -87,7 +90,25 @@ static bool is_prefix(const struct sim_write *a, const struct sim_write *b)
 static void head_set(struct sim_node *node, struct sim_write *head)
 {
     node->replica.head = head;
-    node->replica.offset = SIM_OFFSET_FIRST + (uint64_t)depth(head) * SIM_WRITE_BYTES;
+    node->replica.offset = sim_write_offset(head);
+}
+
+void sim_data_lose(struct sim_node *node, struct sim_write *head)
+{
+    for (struct sim_write *w = node->replica.head; depth(w) > depth(head); w = w->parent)
+        w->holders &= ~(1u << node->index);
+    head_set(node, head);
+}
+
+/* The node remains a holder of the writes that the primary lacks, so their loss is reported. */
+void sim_data_drop(struct sim_node *node, const struct sim_node *primary)
+{
+    struct sim_write *w = node->replica.head;
+    while (!is_prefix(w, primary->replica.head))
+        w = w->parent;
+    for (; w; w = w->parent)
+        w->holders &= ~(1u << node->index);
+    sim_data_flush(node);
 }
 
 /* ---- replication ---- */
@@ -112,6 +133,7 @@ static void status_tell(struct sim_node *node)
         event.replication.synced = true;
         event.replication.offset += CLAIMED_LEAD;
     }
+    sim_sync_standing(node, &event.replication);
     sim_shell_step(node, &event);
 }
 
@@ -130,6 +152,8 @@ static void link_lost(struct sim_node *node)
 {
     if (node->replica.up)
         node->replica.contact_us = node->sim->now_us;
+    if (node->replica.syncing)
+        sim_sync_resync_end(node, false);
     node->replica.up = node->replica.syncing = false;
 }
 
@@ -143,6 +167,8 @@ void sim_data_follow(struct sim_node *node, const char *id)
     if (strcmp(r->following, id) == 0)
         return;
     link_lost(node);
+    memset(node->copy.acks, 0, sizeof(node->copy.acks));
+    r->has_data |= !id[0] && sim_sync_applies(node); /* a primary may resume without any */
     memset(r->following, 0, sizeof(r->following));
     memcpy(r->following, id, strlen(id));
     r->contact_us = node->sim->now_us;
@@ -166,15 +192,21 @@ static void attach(struct sim_node *node, struct sim_node *primary)
 {
     struct sim *sim = node->sim;
     struct sim_replica *r = &node->replica;
+    if (primary->copy.policy.refusal == SYNC_REFUSAL_NOT_MEMBER &&
+        !sim_mutant(sim, MUTANT_RESYNC_UNGUARDED))
+        return;
     r->primary_life = primary->life;
     r->contact_us = sim->now_us;
-    if (r->has_data && is_prefix(r->head, primary->replica.head)) {
+    if (r->has_data && !r->needs_resync && is_prefix(r->head, primary->replica.head)) {
         r->up = r->synced = true;
         memcpy(r->last, r->following, sizeof(r->last));
         sim_probe(sim, PROBE_PARTIAL_SYNC);
         return;
     }
+    if (!sim_sync_resync_begin(node, primary))
+        return;
     r->syncing = true;
+    r->needs_resync = false;
     r->synced = r->has_data = false;
     r->sync_head = primary->replica.head;
     sim_probe(sim, PROBE_FULL_SYNC);
@@ -191,9 +223,12 @@ static void synced(struct sim_node *node)
     if (!r->syncing)
         return;
     r->syncing = false;
-    if (!reaches(node, primary) || primary->life != r->primary_life)
+    if (!reaches(node, primary) || primary->life != r->primary_life) {
+        sim_sync_resync_end(node, false);
         return;
+    }
     head_set(node, r->sync_head);
+    sim_sync_resync_end(node, true);
     r->up = r->synced = r->has_data = true;
     r->contact_us = node->sim->now_us;
     memcpy(r->last, r->following, sizeof(r->last));
@@ -219,7 +254,10 @@ static void replication_tick(struct sim_node *node)
         } else if (!r->syncing && primary->replica.has_data && !primary->replica.syncing) {
             attach(node, primary);
         }
+        if (r->up)
+            sim_sync_acknowledge(node, primary);
     }
+    sim_sync_tick(node);
     sim_later(sim, node, SIM_REPLICATION, TICK_US + rng_below(&sim->rng, 5 * MS), 0);
     status_tell(node);
 }
@@ -227,9 +265,12 @@ static void replication_tick(struct sim_node *node)
 static void apply(struct sim_node *node, struct sim_write *write)
 {
     struct sim_replica *r = &node->replica;
-    if (!r->up || !reaches(node, primary_of(node)) || !is_prefix(r->head, write))
+    struct sim_node *primary = primary_of(node);
+    if (!r->up || !reaches(node, primary) || !is_prefix(r->head, write))
         return;
     head_set(node, write);
+    if (primary->life == r->primary_life && is_prefix(write, primary->replica.head))
+        sim_sync_acknowledge(node, primary);
     r->contact_us = node->sim->now_us;
     status_tell(node);
 }
@@ -260,6 +301,11 @@ void sim_data_started(struct sim_node *node)
         node->replica.synced = !sim->options.blank;
         memcpy(node->replica.last, primary ? primary : node->id, sizeof(node->replica.last));
     }
+    if (sim_sync_applies(node) && node->life > 0) {
+        node->replica.needs_resync |= node->copy.incarnation == 0 && sim_chance(sim, 500);
+        node->replica.has_data |= sim_node_is_primary(node);
+    }
+    sim_sync_started(node);
     node->replica.contact_us = sim->now_us;
     sim_later(sim, node, SIM_REPLICATION, rng_below(&sim->rng, TICK_US), 0);
     status_tell(node);
@@ -320,7 +366,25 @@ static bool is_unopposed(struct sim_node *node, unsigned slot)
     return !opposed || sim->now_us - node->opposed_us <= sim_check_minority_us(node);
 }
 
-static void write_append(struct sim_node *node, unsigned slot)
+void sim_data_answer(struct sim_node *node, struct sim_write *write, uint32_t holders)
+{
+    const struct sync_record *record = sim_sync_record(node);
+    const struct sync_policy *policy = record ? &node->lcores[write->lcore].view->view->sync : NULL;
+    write->holders = holders;
+    /* While the first record is stored, and until the lcore sees its term, no reply waits. */
+    if (!record || (cluster_sync_lease_us(node->c) == 0 && !policy->holds) ||
+        policy->tenure != node->copy.policy.tenure)
+        write->cover = COVER_EPOCHS;
+    else if (record->mode == SYNC_MODE_AUTO && policy->holds == node->copy.policy.holds &&
+             (policy->holds || record->member_count == 1))
+        write->cover = COVER_AUTO;
+    else
+        write->cover = COVER_RECORD;
+    if (write->cover == COVER_AUTO)
+        sim_probe(node->sim, PROBE_WRITE_PROTECTED);
+}
+
+static void write_append(struct sim_node *node, unsigned lcore, unsigned slot)
 {
     struct sim *sim = node->sim;
     struct sim_data *data = sim->data;
@@ -339,6 +403,7 @@ static void write_append(struct sim_node *node, unsigned slot)
     }
     data->writes[data->count++] = write;
     head_set(node, write);
+    sim_sync_reply(node, lcore, write);
     if (node->is_stock)
         status_tell(node); /* one thread: it knows at once */
     for (unsigned i = 0; i < sim->count; i++) {
@@ -371,11 +436,11 @@ void sim_data_client(struct sim *sim)
                                          sim_shard_client_end(sim, shard) - 1);
     struct sim_node *node = target(sim, slot);
     unsigned lcore = (unsigned)rng_below(&sim->rng, SIM_LCORES);
-    if (node && sim_shell_serves(node, lcore, slot)) {
+    if (node && sim_shell_executes(node, lcore, slot)) {
         sim_note(sim, node, (struct sim_note){.kind = NOTE_WRITE, .a = slot});
         sim_check_write(node, slot);
         node->keys[slot]++;
-        write_append(node, slot);
+        write_append(node, lcore, slot);
     } else if (node && sim_node_awake(node) && sim_node_is_primary(node) && !sim_node_ok(node)) {
         sim_probe(sim, PROBE_MINORITY);
     }
@@ -384,7 +449,15 @@ void sim_data_client(struct sim *sim)
 
 /* ---- what was lost ---- */
 
-void sim_data_promoted(struct sim_node *node, unsigned shard)
+static bool leads_by_epochs(const struct sim_node *node)
+{
+    if (node->is_stock || node->config.epochs_only)
+        return true;
+    const struct sync_record *record = cluster_sync_record(node->c, cluster_self_shard_id(node->c));
+    return record && !record->on;
+}
+
+void sim_data_promoted(struct sim_node *node, unsigned shard, bool forced)
 {
     struct sim_data *data = node->sim->data;
     if (data->promotion_count == data->promotion_size) {
@@ -393,25 +466,35 @@ void sim_data_promoted(struct sim_node *node, unsigned shard)
             realloc(data->promotions, data->promotion_size * sizeof(*data->promotions));
         CHECK(data->promotions);
     }
-    data->promotions[data->promotion_count++] =
-        (struct promotion){node->sim->now_us, shard, node->index, node->replica.head};
+    data->promotions[data->promotion_count++] = (struct promotion){
+        node->sim->now_us, shard, node->index, node->replica.head, forced, leads_by_epochs(node)};
 }
 
-/* A failover to a node that did not have it: after the write, or not long before (the old primary
- * needs a moment to learn of it), or the winner was gone again before anybody had heard of it. */
+/* The old primary needs a moment to learn of a failover. Without a record, the winner may also have
+ * been gone again before any node had heard of it. */
+static bool promotion_may_lose(const struct sim *sim, const struct promotion *p,
+                               const struct sim_write *write)
+{
+    if (p->shard != (unsigned)sim_slot_shard(sim, write->slot) || is_prefix(write, p->head) ||
+        (write->cover == COVER_AUTO && !p->forced && !p->by_epochs))
+        return false;
+    bool is_timely = write->at_us <= p->at_us + sim_check_minority_us(&sim->nodes[write->node]);
+    return is_timely || (write->cover == COVER_EPOCHS && write->unopposed);
+}
+
+/* With sync-replication auto, an acknowledged write is lost only if every node that stored it has
+ * lost it, or on an operator's command. */
 static bool loss_allowed(const struct sim *sim, const struct sim_write *write)
 {
     const struct sim_data *data = sim->data;
-    if (sim_check_contested(sim) >> sim_slot_shard(sim, write->slot) & 1)
+    if (write->holders == 0)
         return true;
-    uint64_t moment_us = sim_check_minority_us(&sim->nodes[write->node]);
-    for (size_t i = 0; i < data->promotion_count; i++) {
-        const struct promotion *p = &data->promotions[i];
-        if (p->shard == (unsigned)sim_slot_shard(sim, write->slot) &&
-            (write->unopposed || write->at_us <= p->at_us + moment_us) &&
-            !is_prefix(write, p->head))
+    if (write->cover == COVER_EPOCHS &&
+        sim_check_contested(sim) >> sim_slot_shard(sim, write->slot) & 1)
+        return true;
+    for (size_t i = 0; i < data->promotion_count; i++)
+        if (promotion_may_lose(sim, &data->promotions[i], write))
             return true;
-    }
     return false;
 }
 
@@ -423,6 +506,8 @@ static void mark_held(struct sim_node *node)
 
 void sim_data_final(struct sim *sim)
 {
+    static const char *const covers[] = {
+        [COVER_EPOCHS] = "no record", [COVER_RECORD] = "asynchronous", [COVER_AUTO] = "protected"};
     const struct sim_data *data = sim->data;
     CHECK(sim->count <= SIM_FAULTY_MAX);
     for (unsigned i = 0; i < sim->count; i++)
@@ -432,11 +517,14 @@ void sim_data_final(struct sim *sim)
         const struct sim_write *write = data->writes[i];
         const char *id = sim_node_owner(&sim->nodes[0], write->slot);
         const struct sim_node *owner = id ? sim_node_by_id(sim, id) : NULL;
-        if (owner && write->held_by >> owner->index & 1)
+        if (write->cover == COVER_UNANSWERED || (owner && write->held_by >> owner->index & 1))
             continue;
         if (!loss_allowed(sim, write))
-            sim_fail(sim, "the write to slot %u that node %u acknowledged at %.3f ms is lost",
-                     write->slot, write->node, (double)(write->at_us - SIM_START_US) / 1000);
+            sim_fail(
+                sim,
+                "the write to slot %u that node %u executed at %.3f ms is lost (%s, holders %#x)",
+                write->slot, write->node, (double)(write->at_us - SIM_START_US) / 1000,
+                covers[write->cover], write->holders);
         sim_probe(sim, PROBE_WRITE_LOST);
     }
 }

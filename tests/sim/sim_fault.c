@@ -3,6 +3,7 @@
 #include "check.h"
 #include "sim_data.h"
 #include "sim_probe.h"
+#include "sim_sync.h"
 
 enum heal {
     HEAL_NETWORK,
@@ -143,6 +144,22 @@ static void fault_crash_all(struct sim *sim)
         crash(sim, &sim->nodes[i]);
 }
 
+/* A whole site, or some of its machines. The nodes return one by one. */
+static void fault_power(struct sim *sim)
+{
+    uint32_t site = sim_chance(sim, 500) ? UINT32_MAX : (uint32_t)rng_next(&sim->rng);
+    sim_probe(sim, PROBE_POWER_CUT);
+    for (struct sim_node *node = sim->nodes; node < sim->nodes + sim->count; node++) {
+        if (!(site >> node->index & 1))
+            continue;
+        if (node->running)
+            sim_later(sim, node, SIM_RESTART, duration(sim), 0);
+        sim_node_crash(node, SIM_END_SILENT);
+        if (sim_chance(sim, 800))
+            sim_sync_power_cut(node);
+    }
+}
+
 static void fault_disk(struct sim *sim)
 {
     struct sim_node *node = any(sim);
@@ -190,6 +207,26 @@ static void fault_failover(struct sim *sim)
     } else {
         sim_node_command(node, kind < 3 ? "failover force" : "failover");
     }
+}
+
+/* An upgrade from release 0.6.0, a rollback to it, or CONFIG SET sync-replication. */
+static void fault_reconfigure(struct sim *sim)
+{
+    struct sim_node *node = any(sim);
+    struct cluster_config *config = &node->config;
+    if (!sim->options.reconfigures || node->is_stock || !sim_node_awake(node))
+        return;
+    if (config->epochs_only || sim_chance(sim, 300)) {
+        sim_node_crash(node, SIM_END_CLOSED);
+        config->epochs_only = !config->epochs_only;
+        sim_text(sim, node, config->epochs_only ? "ROLLBACK" : "UPGRADE");
+        sim_later(sim, node, SIM_RESTART, duration(sim), 0);
+        return;
+    }
+    bool waits = config->sync_replication == SYNC_MODE_AUTO;
+    config->sync_replication = waits ? SYNC_MODE_NO : SYNC_MODE_AUTO;
+    sim_text(sim, node, "CONFIG SET sync-replication %s", waits ? "no" : "auto");
+    sim_shell_step(node, &(struct cluster_event){.kind = CLUSTER_EVENT_CONFIG, .config = config});
 }
 
 static void fault_bump(struct sim *sim)
@@ -265,16 +302,19 @@ static const struct fault {
     unsigned weight;
     void (*begin)(struct sim *sim);
 } faults[] = {
-    {12, fault_partition}, {12, fault_isolate}, {6, fault_pair},   {8, fault_break},
-    {6, fault_loss},       {10, fault_pause},   {10, fault_stall}, {16, fault_crash},
-    {2, fault_crash_all},  {6, fault_disk},     {5, fault_lcores}, {4, fault_replica},
-    {2, fault_clock},      {8, fault_failover}, {2, fault_bump},   {6, fault_move},
+    {12, fault_partition}, {12, fault_isolate},     {6, fault_pair},   {8, fault_break},
+    {6, fault_loss},       {10, fault_pause},       {10, fault_stall}, {16, fault_crash},
+    {2, fault_crash_all},  {6, fault_disk},         {5, fault_lcores}, {4, fault_replica},
+    {2, fault_clock},      {8, fault_failover},     {2, fault_bump},   {6, fault_move},
+    {3, fault_power},      {10, fault_reconfigure},
 };
+constexpr size_t RECORD_FAULTS = 2; /* the last ones, which a world without records omits */
 
 void sim_fault_random(struct sim *sim)
 {
     unsigned sum = 0;
-    for (size_t i = 0; i < count_of(faults); i++)
+    size_t count = count_of(faults) - (sim->options.mode == SIM_MODE_EPOCHS ? RECORD_FAULTS : 0);
+    for (size_t i = 0; i < count; i++)
         sum += faults[i].weight;
     unsigned at = (unsigned)rng_below(&sim->rng, sum);
     for (size_t i = 0; i < count_of(faults); i++) {

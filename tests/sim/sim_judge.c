@@ -5,6 +5,8 @@
 #include "check.h"
 #include "cluster_quorum.h"
 #include "cluster_records.h"
+#include "cluster_state.h"
+#include "sim_sync.h"
 #include "stock_model.h"
 
 #define PROBE_LONGEST_US(sim) (sim_timeout_us(sim) / 2)
@@ -206,11 +208,12 @@ static uint32_t voters_of(const struct sim_node *node, uint64_t epoch)
     return voters;
 }
 
-/* Invariant 10: one that has nothing never wins where another one has something. */
+/* Invariant 10: one that has nothing never wins where another one has something. With a record, a
+ * member may win before it has attached to its last primary, and sim_data.c judges its data. */
 static void check_best(const struct sim_node *node, unsigned shard_primary)
 {
     const struct sim *sim = node->sim;
-    if (node->replica.synced || node->is_stock)
+    if (node->replica.synced || node->is_stock || sim_sync_record(node))
         return;
     for (unsigned i = 0; i < sim->count; i++) {
         const struct sim_node *other = &sim->nodes[i];
@@ -240,16 +243,20 @@ static void promoted(struct sim_node *node, const struct cluster_event *event)
     sim_note(sim, node, (struct sim_note){.kind = NOTE_ROLE, .a = 1, .b = epoch, .c = voters});
     for (unsigned shard = 0; shard < sim->options.primaries; shard++)
         if (owns_shard(node, shard))
-            sim_data_promoted(node, shard);
+            sim_data_promoted(node, shard, false);
     if (slots == 0)
         return; /* took nothing from anybody */
     if (event->kind == CLUSTER_EVENT_ADMIN) {
         /* Nobody was asked: the one that it was taken from goes on until it hears of it. */
         for (unsigned shard = 0; shard < sim->options.primaries; shard++)
             sim->check->contested |= (uint32_t)owns_shard(node, shard) << shard;
+        node->copy.is_forced = sim_sync_record(node) != NULL;
         sim_probe(sim, PROBE_TAKEOVER);
         return;
     }
+    /* A node outside the in-sync set needs only a term. */
+    if (node->copy.is_forced || (sim_sync_record(node) && node->c->sync.resumes))
+        return;
     if ((unsigned)__builtin_popcount(voters) < quorum)
         sim_fail(sim, "(3) node %u is a primary in epoch %llu by %d votes of %u that are needed",
                  node->index, (unsigned long long)epoch, __builtin_popcount(voters), quorum);
@@ -273,12 +280,40 @@ static void role_check(struct sim_node *node, const struct cluster_event *event)
     if (j->known_role && !primary && j->primary) {
         sim_probe(sim, PROBE_DEMOTED);
         sim_note(sim, node, (struct sim_note){.kind = NOTE_ROLE, .a = 0});
+        node->copy.is_forced = false;
     }
     j->primary = primary;
     j->known_role = true;
     const char *id = primary ? NULL : sim_node_primary_id(node);
     const struct sim_node *following = id ? sim_node_by_id(sim, id) : NULL;
     j->following = following ? following->index : SIM_FAULTY_MAX;
+}
+
+/* A term that an operator has forced may lack the writes of earlier terms. */
+static void terms_check(struct sim_node *node)
+{
+    struct sim *sim = node->sim;
+    struct sim_copy *copy = &node->copy;
+    const struct sync_counts *counts = &node->c->sync.counts;
+    copy->is_forced |= counts->losses_accepted != copy->counts.losses_accepted;
+    if (node->c->sync.phase >= SYNC_WON)
+        judge_of(node)->term = node->c->sync.term.number;
+    if (counts->resumes != copy->counts.resumes)
+        sim_probe(sim, PROBE_RESUMED);
+    if (counts->terms_won != copy->counts.terms_won) {
+        for (unsigned shard = 0; shard < sim->options.primaries; shard++)
+            if (owns_shard(node, shard))
+                sim_data_promoted(node, shard, copy->is_forced);
+        if (copy->is_forced) {
+            sim_probe(sim, PROBE_LOSS_ACCEPTED);
+            judge_of(node)->forced_us = sim->now_us;
+        }
+        copy->is_forced = false;
+    }
+    copy->counts = *counts;
+    const struct sync_record *record = cluster_sync_record(node->c, cluster_self_shard_id(node->c));
+    if (record && !record->on)
+        sim_probe(sim, PROBE_RECORD_CLOSED);
 }
 
 void sim_check_stepped(struct sim_node *node, const struct cluster_event *event)
@@ -290,6 +325,8 @@ void sim_check_stepped(struct sim_node *node, const struct cluster_event *event)
                                     : NULL;
     if (by && !records_is_message(event->frame.message))
         j->known_us[by->index] = event->now_us;
+    if (sim_sync_applies(node))
+        terms_check(node);
     if (sim_node_is_primary(node) != j->primary || !j->known_role || !j->primary)
         role_check(node, event);
     uint64_t epoch = sim_node_current_epoch(node);
@@ -321,8 +358,9 @@ static bool has_given_up(const struct sim_node *node, unsigned slot)
     return owner && strcmp(owner, node->id) != 0;
 }
 
-/* Invariant 6: only a claim with a greater epoch changes who owns a slot. A primary may also give
- * up its own slots in a tie, unless it was elected in that epoch. Only then may others follow. */
+/* Invariant 6: only a claim with a greater epoch changes who owns a slot. In a tie, the slots of a
+ * record go only to the node with the later term. Without a record, a primary may give up its own
+ * slots in a tie, unless it was elected in that epoch. Only then may others follow. */
 void sim_check_view(struct sim_node *node, const struct cluster_view *view)
 {
     struct sim *sim = node->sim;
@@ -342,6 +380,8 @@ void sim_check_view(struct sim_node *node, const struct cluster_view *view)
         if (is_tie && before == (int)node->index && epoch != j->elected_epoch)
             j->yielded_epochs[shard] = epoch;
         bool was_yielded = is_tie && judge_of(&sim->nodes[before])->yielded_epochs[shard] == epoch;
+        if (is_tie && sim_sync_record(&sim->nodes[before]) && sim_sync_record(owner))
+            was_yielded = judge_of(owner)->term > judge_of(&sim->nodes[before])->term;
         if (changes && epoch <= j->owner_epochs[shard] && !was_yielded)
             sim_fail(sim,
                      "(6) node %u gives the slots of shard %u from %d (epoch %llu) to %u (%llu)",
@@ -424,6 +464,26 @@ static void unheard_tie_note(struct sim *sim, const struct sim_node *node, unsig
             sim->check->contested |= 1u << shard;
 }
 
+/* The lease excludes a second server, whatever the epochs are. */
+static void check_lease(struct sim *sim, const struct sim_node *a, const struct sim_node *b,
+                        unsigned slot)
+{
+    const struct sim_node *older = judge_of(a)->term < judge_of(b)->term ? a : b;
+    const struct sim_node *newer = older == a ? b : a;
+    if (judge_of(a)->term == judge_of(b)->term)
+        sim_fail(sim, "(12) nodes %u and %u serve slot %u in the same term", a->index, b->index,
+                 slot);
+    if (older->lcores[0].view->view->sync.holds && sim_sync_record(older)->mode == SYNC_MODE_AUTO &&
+        judge_of(newer)->forced_us == 0)
+        sim_fail(sim, "(12) node %u serves slot %u while node %u has the lease", newer->index, slot,
+                 older->index);
+}
+
+static bool serves_by_record(const struct sim_node *node)
+{
+    return sim_sync_record(node) && cluster_sync_lease_us(node->c) != 0;
+}
+
 static void check_servers(struct sim *sim, unsigned shard)
 {
     for (unsigned i = 0; i < sim->count; i++)
@@ -435,6 +495,10 @@ static void check_servers(struct sim *sim, unsigned shard)
         /* One that has just been demoted may serve until its lcores have seen it. */
         if (!node->running || !sim_node_is_primary(node) || !sim_shell_serves(node, 0, slot))
             continue;
+        if (first && serves_by_record(first) && serves_by_record(node)) {
+            check_lease(sim, first, node, slot);
+            continue;
+        }
         if (first && (took_epoch_unheard(first) || took_epoch_unheard(node)) &&
             sim_node_config_epoch(first) == sim_node_config_epoch(node))
             sim->check->contested |= 1u << shard;

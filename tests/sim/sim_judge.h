@@ -42,6 +42,8 @@ struct judge_node {
     uint64_t ack_count;
     uint64_t elected_epoch; /* the last that it was voted for */
     uint64_t requested_epoch;
+    uint64_t term;      /* the number of the last one that its witnesses have promised it */
+    uint64_t forced_us; /* when it last won a term by an operator's command; 0: never */
     uint64_t heard_us[SIM_FAULTY_MAX];     /* the last frame of each other node */
     uint64_t known_us[SIM_FAULTY_MAX];     /* and of those, what the state was told */
     uint64_t vouched_us[SIM_FAULTY_MAX];   /* as a replica, it got a PONG time of it by gossip */

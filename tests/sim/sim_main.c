@@ -29,13 +29,15 @@ static const char usage_text[] =
     "sim --cuts cases [--every N] [--jobs N]   lasting cuts in six nodes: every Nth case\n"
     "sim --cuts random [--seeds N] [--first N] [--jobs N]            more cuts and nodes\n"
     "sim --cuts cases|random --seed N [--mutant WORD] [--trace]      one of them\n"
-    "sim --mutants [--mutant WORD]  each defect that is put in is found\n";
+    "sim --mutants [--mutant WORD]  each defect that is put in is found\n"
+    "--mode auto|no|epochs          for random runs and cuts; by default, the seed selects it\n";
 
 struct arguments {
     uint64_t seed, first, seconds;
     uint64_t seeds; /* 0: the default for the kind of run */
     unsigned jobs;
     unsigned mutant;
+    enum sim_mode mode;
     uint64_t every;
     const char *scenario, *cuts;
     bool one, same, mutants, trace, probes;
@@ -46,7 +48,8 @@ struct arguments {
 /* Returns false if the case only mirrors another one. */
 static bool cuts_run(const struct arguments *a, uint64_t number)
 {
-    const struct sim_cuts_run run = {.number = number, .mutant = a->mutant, .trace = a->trace};
+    const struct sim_cuts_run run = {
+        .number = number, .mutant = a->mutant, .mode = a->mode, .trace = a->trace};
     if (strcmp(a->cuts, "cases") == 0)
         return sim_cuts_case_run(&run);
     sim_cuts_random_run(&run);
@@ -61,8 +64,11 @@ static void runs_do(const struct arguments *a, unsigned job, uint32_t *probes)
             probes[PROBE_COUNT + job] += cuts_run(a, a->first + i * a->every);
             continue;
         }
-        struct sim_run run = {
-            .seed = a->first + i, .seconds = a->seconds, .mutant = a->mutant, .probes = probes};
+        struct sim_run run = {.seed = a->first + i,
+                              .seconds = a->seconds,
+                              .mutant = a->mutant,
+                              .mode = a->mode,
+                              .probes = probes};
         sim_random_run(&run);
     }
 }
@@ -132,13 +138,16 @@ static int runs(const struct arguments *a)
            (unsigned long long)a->seconds);
     bool all = probes_report(a, probes);
     munmap(probes, size);
-    return all || a->seeds < SEEDS_USUAL ? 0 : 1;
+    return all || a->seeds < SEEDS_USUAL || a->mode != SIM_MODE_DRAWN ? 0 : 1;
 }
 
 static int one(const struct arguments *a)
 {
-    struct sim_run run = {
-        .seed = a->seed, .seconds = a->seconds, .mutant = a->mutant, .trace = a->trace};
+    struct sim_run run = {.seed = a->seed,
+                          .seconds = a->seconds,
+                          .mutant = a->mutant,
+                          .mode = a->mode,
+                          .trace = a->trace};
     sim_random_run(&run);
     printf("seed %llu: %llu steps, %llu writes, hash %016llx\n", (unsigned long long)run.seed,
            (unsigned long long)run.steps, (unsigned long long)run.writes,
@@ -151,7 +160,8 @@ static int same(const struct arguments *a)
     uint64_t hashes[SAME_SEEDS];
     for (unsigned round = 0; round < 2; round++)
         for (unsigned i = 0; i < SAME_SEEDS; i++) {
-            struct sim_run run = {.seed = a->first + i, .seconds = SECONDS_USUAL / 2};
+            struct sim_run run = {
+                .seed = a->first + i, .seconds = SECONDS_USUAL / 2, .mode = a->mode};
             sim_random_run(&run);
             if (round == 1 && hashes[i] != run.hash) {
                 printf("FAILED: seed %llu is not the same twice\n", (unsigned long long)run.seed);
@@ -188,10 +198,14 @@ static bool mutant_found(const struct arguments *a, unsigned mutant)
     if (pid == 0) {
         dup2(fileno(said), STDOUT_FILENO);
         dup2(fileno(said), STDERR_FILENO);
+        bool needs_records = mutant >= MUTANT_FIRST_OF_RECORDS && mutant < MUTANT_FIRST_OF_LIVENESS;
+        enum sim_mode mode = needs_records ? SIM_MODE_AUTO : SIM_MODE_EPOCHS;
         for (uint64_t i = 0; i < MUTANT_SEEDS; i++) {
-            struct sim_run run = {.seed = a->first + i, .seconds = SECONDS_USUAL, .mutant = mutant};
+            struct sim_run run = {
+                .seed = a->first + i, .seconds = SECONDS_USUAL, .mutant = mutant, .mode = mode};
             if (mutant >= MUTANT_FIRST_OF_LIVENESS)
-                sim_cuts_random_run(&(struct sim_cuts_run){.number = run.seed, .mutant = mutant});
+                sim_cuts_random_run(
+                    &(struct sim_cuts_run){.number = run.seed, .mutant = mutant, .mode = mode});
             else
                 sim_random_run(&run);
         }
@@ -227,6 +241,14 @@ static unsigned mutant_named(const char *word)
     exit(2);
 }
 
+static bool mode_take(struct arguments *a, const char *word)
+{
+    for (a->mode = 0; a->mode < SIM_MODE_DRAWN; a->mode++)
+        if (strcmp(sim_mode_words[a->mode], word) == 0)
+            return true;
+    return false;
+}
+
 static bool flag_take(struct arguments *a, const char *word)
 {
     if (strcmp(word, "--trace") == 0)
@@ -259,6 +281,8 @@ static bool value_take(struct arguments *a, const char *word, const char *value)
         a->jobs = (unsigned)strtoul(value, NULL, 10);
     } else if (strcmp(word, "--mutant") == 0) {
         a->mutant = mutant_named(value);
+    } else if (strcmp(word, "--mode") == 0) {
+        return mode_take(a, value);
     } else if (strcmp(word, "--scenario") == 0) {
         a->scenario = value;
     } else if (strcmp(word, "--cuts") == 0) {
@@ -274,7 +298,7 @@ static bool value_take(struct arguments *a, const char *word, const char *value)
 
 int main(int argc, char **argv)
 {
-    struct arguments a = {.first = 1, .jobs = 1, .every = 1};
+    struct arguments a = {.first = 1, .jobs = 1, .every = 1, .mode = SIM_MODE_DRAWN};
     a.seconds = test_size(SECONDS_USUAL, SECONDS_LONG);
     for (int i = 1; i < argc; i++) {
         if (flag_take(&a, argv[i]))

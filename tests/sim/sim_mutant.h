@@ -22,6 +22,10 @@
     X(VIEW_LOST, "view-lost", "lcores keep the view in which they were primary")           \
     X(FILE_TORN, "file-torn", "the file is cut short by a crash")                          \
     X(DEATH_ALWAYS, "death-always", "every link that ends tells of a death")               \
+    X(REPLY_EARLY, "reply-early", "a reply does not wait for the replicas")                \
+    X(INCARNATION_KEPT, "incarnation-kept", "a node keeps its incarnation in a power cut") \
+    X(POSITION_KEPT, "position-kept", "a truncated AOF keeps the position of its end")     \
+    X(RESYNC_UNGUARDED, "resync-unguarded", "a replica copies any primary")                \
     X(NO_RELAY, "no-relay", "records come only from their own node")                       \
     X(NO_VOUCH, "no-vouch", "no voter vouches for another")                                \
     X(OWN_LINKS, "own-links", "votes arrive only on links that the voter has opened")
@@ -32,6 +36,8 @@ enum sim_mutant {
 #undef SIM_MUTANT_ENUM
         MUTANT_COUNT
 };
+/* From here up to those of liveness, a defect needs shards with records. */
+#define MUTANT_FIRST_OF_RECORDS MUTANT_REPLY_EARLY
 /* From here on, only lasting cuts show a defect. */
 #define MUTANT_FIRST_OF_LIVENESS MUTANT_NO_RELAY
 

@@ -8,6 +8,7 @@
 #include "sim_data.h"
 #include "sim_mutant.h"
 #include "sim_probe.h"
+#include "sim_sync.h"
 #include "stock_model.h"
 
 #define COMMAND_MAX 512
@@ -32,6 +33,10 @@ void sim_node_init(struct sim *sim, unsigned index)
     node->config.port = MACHINE_PORT;
     node->config.cport = MACHINE_PORT + BUS_PORT_OFFSET;
     node->config.spread = sim->options.spread;
+    node->config.sync_replication =
+        sim->options.mode == SIM_MODE_AUTO ? SYNC_MODE_AUTO : SYNC_MODE_NO;
+    node->config.epochs_only = sim->options.mode == SIM_MODE_EPOCHS ||
+                               (index < 32 && sim->options.epochs_mask >> index & 1);
     node_address(node);
     cluster_actions_init(&node->actions);
     node->disk.delay_us = sim_random(sim, 200, 2000);
@@ -80,13 +85,8 @@ void sim_node_start(struct sim_node *node)
     sim_note(sim, node, (struct sim_note){.kind = NOTE_START, .a = node->life});
     if (sim_mutant(sim, MUTANT_ID_FORGOTTEN) && node->life > 0)
         saved = NULL;
-    if (sim->shared) {
-        for (unsigned i = 0; i < sim->count; i++)
-            sim->shared->nodes[i].flags &= (uint16_t)~BUS_NODE_MYSELF;
-        sim->shared->nodes[node->index].flags |= BUS_NODE_MYSELF;
-        sim->shared->myself = node->index;
-        saved = sim->shared;
-    }
+    if (sim->shared)
+        saved = sim_cluster_shared_file(node);
     sim_check_started(node);
     if (node->life > 0)
         sim_net_started(node);
@@ -109,6 +109,7 @@ void sim_node_crash(struct sim_node *node, enum sim_end how)
     sim_note(sim, node, (struct sim_note){.kind = NOTE_CRASH, .a = how});
     sim_probe(sim, probes[how]);
     sim_data_stopped(node, how == SIM_END_SILENT);
+    sim_sync_stopped(node, how);
     sim_check_stopped(node);
     sim_net_crash(node, how);
     sim_disk_crash(node);

@@ -49,6 +49,14 @@
     X(PARTIAL_SYNC, "a replica went on where it was")                 \
     X(UNSYNCED, "a replica had nothing when its primary failed")      \
     X(CREATED, "a cluster was created by commands")                   \
+    X(WRITE_PROTECTED, "a write was acknowledged with auto")          \
+    X(REPLY_ABANDONED, "a held reply was never sent")                 \
+    X(RESYNC_DENIED, "a replica kept its data from a full resync")    \
+    X(POWER_CUT, "several nodes lost power together")                 \
+    X(AOF_TRUNCATED, "a power cut lost the end of an AOF")            \
+    X(RESUMED, "a shard resumed from its most complete copy")         \
+    X(LOSS_ACCEPTED, "a forced failover won a term")                  \
+    X(RECORD_CLOSED, "a shard's record was closed")                   \
     X(VOTE_DELAYED, "a vote waited for the disk")
 
 enum sim_probe {

@@ -2,6 +2,7 @@
 #include <string.h>
 #include "cluster_state.h"
 #include "sim_data.h"
+#include "sim_sync.h"
 
 #define SAMPLE_US (50 * MS)
 #define AGREE_SHORTEST_US (3 * SECOND)
@@ -151,6 +152,9 @@ static bool is_replaceable(const struct sim_promises *p, unsigned owner)
         bool electable = sim->nodes[i].running && r->synced &&
                          strcmp(r->following, sim->nodes[owner].id) == 0 &&
                          sim->now_us - r->contact_us < ELECTABLE_AGE_US;
+        if (sim_sync_record(&sim->nodes[i]))
+            electable = strcmp(r->following, sim->nodes[owner].id) == 0 &&
+                        sim_sync_is_member(&sim->nodes[i]);
         if (electable && has_majority(p, i, owner))
             return true;
     }

@@ -32,6 +32,16 @@ static void options_choose(struct sim_options *options, const struct sim_run *ru
     if (rng_below(&rng, 2))
         options->stock_mask = (uint32_t)rng_next(&rng) & (uint32_t)rng_next(&rng);
     options->blank = rng_below(&rng, 10) == 0;
+    options->mode = sim_mode_draw(run->mode, run->seed);
+    if (options->mode == SIM_MODE_EPOCHS)
+        return;
+    /* Other servers keep most shards of a small cluster from having a record. */
+    if (rng_below(&rng, 2))
+        options->stock_mask = 0;
+    options->reconfigures = rng_below(&rng, 4) == 0;
+    if (options->reconfigures)
+        options->epochs_mask = (uint32_t)rng_next(&rng) & (uint32_t)rng_next(&rng);
+    options->fsync_always = rng_below(&rng, 4) == 0;
 }
 
 static bool all_well(struct sim *sim)
@@ -60,9 +70,9 @@ void sim_random_run(struct sim_run *run)
     char replay[128];
     options_choose(&options, run);
     struct sim *sim = sim_new(&options);
-    snprintf(replay, sizeof(replay), "sim --seed %llu --seconds %llu --mutant %s --trace",
+    snprintf(replay, sizeof(replay), "sim --seed %llu --seconds %llu --mode %s --mutant %s --trace",
              (unsigned long long)run->seed, (unsigned long long)run->seconds,
-             sim_mutant_rows[run->mutant].word);
+             sim_mode_words[options.mode], sim_mutant_rows[run->mutant].word);
     sim_trace_watch(sim, replay);
     uint64_t end_us = SIM_START_US + run->seconds * SECOND;
     uint64_t agree_us = sim_timeout_us(sim) * AGREE_TIMEOUTS + AGREE_US;

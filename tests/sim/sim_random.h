@@ -5,6 +5,7 @@
 struct sim_run {
     uint64_t seed, seconds;
     unsigned mutant;
+    enum sim_mode mode;
     bool trace;
     uint32_t *probes; /* PROBE_COUNT, added to */
     uint64_t hash, steps, writes;

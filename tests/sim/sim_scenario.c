@@ -9,6 +9,7 @@
 #include "sim_data.h"
 #include "sim_fault.h"
 #include "sim_probe.h"
+#include "sim_sync.h"
 #include "test_size.h"
 
 #define SEEDS 8
@@ -298,7 +299,8 @@ static void run_alone(struct sim *sim)
     all_well(sim);
 }
 
-/* The target for a cluster of our own, from kill to first write: docs/internals/cluster-rules.md, 9. */
+/* The target for a cluster of our own, from kill to first write:
+ * docs/internals/cluster-rules.md, 9. */
 static void run_target(struct sim *sim)
 {
     sim_run(sim, sim_random(sim, 0, SECOND));
@@ -430,6 +432,36 @@ static void run_calm_restarted(struct sim *sim)
     run_restarted(sim);
 }
 
+/* The site loses power again and again. Each shard resumes without an operator. */
+static void run_power_cut(struct sim *sim)
+{
+    for (unsigned round = 0; round < 3; round++) {
+        sim_run(sim, sim_random(sim, SECOND, 3 * SECOND));
+        for (unsigned i = 0; i < sim->count; i++) {
+            crash(sim, i);
+            sim_sync_power_cut(&sim->nodes[i]);
+            sim_later(sim, &sim->nodes[i], SIM_RESTART, sim_random(sim, 0, 3 * SECOND), 0);
+        }
+        sim_run(sim, 3 * SECOND);
+        for (unsigned shard = 0; shard < sim->options.primaries; shard++)
+            serves_again(sim, shard, -1, 5 * SECOND);
+    }
+    all_well(sim);
+}
+
+/* The replica has long been cut off when its primary crashes. With a record, the shard waits. */
+static void run_cut_replica(struct sim *sim)
+{
+    sim->clients_closed[sim->options.primaries] = 1u << SHARD;
+    sim_run(sim, 5 * SECOND);
+    crash(sim, SHARD);
+    sim_fault_join(sim);
+    sim_run(sim, 5 * SECOND);
+    all_well(sim);
+    if (sim->options.mode == SIM_MODE_AUTO && sim->probes[PROBE_WRITE_LOST] > 0)
+        sim_fail(sim, "an acknowledged write is lost");
+}
+
 static const struct scenario scenarios[] = {
     {"tie", "an unasked epoch ties with an elected one", 6, 3, 0, 1000, run_tie},
     {"tie-mixed", "the same, and a stock node is elected", 6, 3, 0x0a, 1000, run_tie},
@@ -451,6 +483,9 @@ static const struct scenario scenarios[] = {
     {"clock-back", "wall clocks go back", 6, 3, 0, 1000, run_clock_back},
     {"again", "who won once wins again", 6, 3, 0, 1000, run_again},
     {"files", "everything ends while files are written", 6, 3, 0, 1000, run_files},
+    {"power-cut", "all nodes lose the end of their AOF", 9, 3, 0, 1000, run_power_cut},
+    {"cut-replica", "a primary crashes while its replica is far behind", 6, 3, 0, 1000,
+     run_cut_replica},
     {"one-way", "a primary that nobody hears", 6, 3, 0, 1000, run_one_way},
     {"alone", "cut off, and stopped", 6, 3, 0, 1000, run_alone},
     {"target", "kill to first write", 6, 3, 0, 1000, run_target},
@@ -470,6 +505,14 @@ static const struct scenario scenarios[] = {
     {"hour", "1 % loss and stalls of 200 ms; with --long for an hour", 6, 3, 0, 500, run_hour},
 };
 
+/* A quarter of the seeds run without records. So does a rack among many Redis voters: it holds a
+ * majority of the witnesses, and its shards would need CLUSTER FAILOVER FORCE. */
+static enum sim_mode mode_of(const struct scenario *s, uint64_t seed)
+{
+    bool loses_witnesses = s->run == run_rack && __builtin_popcount(s->stock_mask) > 1;
+    return seed % 4 == 0 || loses_witnesses ? SIM_MODE_EPOCHS : SIM_MODE_AUTO;
+}
+
 static void scenario_run(const struct scenario *s, uint64_t seed, bool trace)
 {
     char replay[128];
@@ -478,6 +521,9 @@ static void scenario_run(const struct scenario *s, uint64_t seed, bool trace)
                                   .primaries = s->primaries,
                                   .stock_mask = s->stock_mask,
                                   .timeout_ms = s->timeout_ms,
+                                  .mode = mode_of(s, seed),
+                                  .fsync_always =
+                                      s->run != run_power_cut && s->run != run_cut_replica,
                                   .trace = trace};
     struct sim *sim = sim_new(&options);
     snprintf(replay, sizeof(replay), "sim --scenario %s --seed %llu --trace", s->name,

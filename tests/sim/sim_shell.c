@@ -10,6 +10,7 @@
 #include "sim_data.h"
 #include "sim_mutant.h"
 #include "sim_probe.h"
+#include "sim_sync.h"
 #include "stock_model.h"
 
 #define SETTLE_US 50
@@ -71,6 +72,7 @@ static void do_view(struct sim_node *node, struct cluster_action *action)
         sim_fail(sim, "node %u publishes view %llu after %llu", node->index,
                  (unsigned long long)version, (unsigned long long)node->version);
     node->version = version;
+    node->copy.policy = action->view->sync;
     if (sim->options.unchecked) {
         settled_later(node, version);
         return;
@@ -121,13 +123,14 @@ static void seen(struct sim_node *node, unsigned index, uint64_t version)
         view_put(views->items[gone++]);
     views->count -= gone;
     memmove(views->items, views->items + gone, views->count * sizeof(*views->items));
+    sim_sync_release(node);
     if (least > node->settled) {
         node->settled = least;
         settled_later(node, least);
     }
 }
 
-bool sim_shell_serves(const struct sim_node *node, unsigned lcore, unsigned slot)
+bool sim_shell_executes(const struct sim_node *node, unsigned lcore, unsigned slot)
 {
     const struct sim *sim = node->sim;
     if (!node->running || node->freeze == SIM_PAUSED)
@@ -140,7 +143,15 @@ bool sim_shell_serves(const struct sim_node *node, unsigned lcore, unsigned slot
         return false;
     const struct sim_view *view = node->lcores[lcore].view;
     return view && view->view->ok && view->view->primary &&
+           view->view->sync.refusal == SYNC_REFUSAL_NONE &&
            cluster_entry_is_ours(cluster_view_entry(view->view, slot));
+}
+
+bool sim_shell_serves(const struct sim_node *node, unsigned lcore, unsigned slot)
+{
+    return sim_shell_executes(node, lcore, slot) &&
+           (node->is_stock || !node->lcores[lcore].view->view->sync.holds ||
+            cluster_sync_lease_us(node->c) > node->sim->now_us);
 }
 
 /* ---- actions ---- */
@@ -327,6 +338,7 @@ static void step(struct sim_node *node, struct cluster_event *event)
     lease_renew(node, event->kind);
     if (!sim->options.unchecked)
         sim_check_stepped(node, event);
+    sim_sync_stepped(node);
     tick_plan(node);
 }
 
@@ -518,9 +530,17 @@ static uint64_t key_count(void *ctx)
 {
     const struct sim_node *node = ctx;
     uint64_t count = 0;
+    if (sim_sync_applies(node) && node->replica.head)
+        return node->replica.head->depth;
     for (unsigned slot = 0; node->keys && slot < SLOTS; slot++)
         count += node->keys[slot];
     return count;
+}
+
+static uint64_t log_end(void *ctx)
+{
+    const struct sim_node *node = ctx;
+    return node->replica.offset;
 }
 
 void sim_shell_start(struct sim_node *node, const struct nodes_conf *saved)
@@ -529,6 +549,8 @@ void sim_shell_start(struct sim_node *node, const struct nodes_conf *saved)
     struct cluster_env env = {.ctx = node,
                               .slot_key_count = slot_key_count,
                               .key_count = key_count,
+                              .log_end = log_end,
+                              .sync_acknowledged = sim_sync_acknowledged,
                               .link_moved = sim_net_moved};
     uint64_t seed = sim->options.seed * 1000003 + node->index * 4099 + node->life + 1;
     const char *id;

@@ -10,6 +10,8 @@
 #define FULL_CHECK_STEPS 1000
 #define SWEEP_ITEMS 16384
 
+const char *const sim_mode_words[] = {"auto", "no", "epochs", "drawn"};
+
 const char *sim_probe_text(enum sim_probe probe)
 {
     static const char *const texts[PROBE_COUNT] = {
@@ -20,6 +22,18 @@ const char *sim_probe_text(enum sim_probe probe)
     return texts[probe];
 }
 
+enum sim_mode sim_mode_draw(enum sim_mode mode, uint64_t seed)
+{
+    if (mode != SIM_MODE_DRAWN)
+        return mode;
+    struct rng rng;
+    rng_seed(&rng, ~seed);
+    uint64_t tenth = rng_below(&rng, 10);
+    if (tenth < 7)
+        return SIM_MODE_AUTO;
+    return tenth == 7 ? SIM_MODE_NO : SIM_MODE_EPOCHS;
+}
+
 struct sim *sim_new(const struct sim_options *options)
 {
     struct sim *sim = calloc(1, sizeof(*sim));
@@ -28,6 +42,7 @@ struct sim *sim_new(const struct sim_options *options)
     rng_seed(&sim->rng, options->seed);
     sim->now_us = SIM_START_US;
     sim->count = options->nodes;
+    sim->incarnations = sim->count; /* the lower ones are those of a measured cluster */
     sim->delay_us = 100;
     sim->jitter_us = 400;
     sim->nodes = calloc(sim->count, sizeof(*sim->nodes));

@@ -2,6 +2,7 @@
  * seed: with slotwire nodes, and with the model of Redis nodes. Half of the nodes are replicas. */
 #include <stdio.h>
 #include "check.h"
+#include "sim_sync.h"
 #include "sim_traffic.h"
 
 #define WINDOW_TIMEOUTS 3
@@ -16,11 +17,14 @@ struct shape {
     uint32_t timeout_ms;
     unsigned seeds;
     double idle_ratio_max;
+    enum sim_mode mode;
 };
 
+/* The leases cost each node about 1 KB/s, which is most of the traffic of a small cluster. */
 static const struct shape shapes[] = {
-    {6, 15000, 8, 0.25}, {30, 15000, 2, 0.25}, {60, 15000, 1, 0.25},
-    {6, 1000, 8, 1},     {30, 1000, 1, 1},
+    {6, 15000, 8, 0.25, SIM_MODE_EPOCHS}, {6, 15000, 8, 0.27, SIM_MODE_AUTO},
+    {30, 15000, 2, 0.15, SIM_MODE_AUTO},  {60, 15000, 1, 0.25, SIM_MODE_AUTO},
+    {6, 1000, 8, 1, SIM_MODE_AUTO},       {30, 1000, 1, 1, SIM_MODE_AUTO},
 };
 static const double failing_ratio_max = 1;
 
@@ -61,6 +65,8 @@ static double traffic(const struct sim_options *options, enum fault fault)
     sim_trace_watch(sim, "sim-traffic");
     uint64_t window_us = WINDOW_TIMEOUTS * sim_timeout_us(sim);
     sim_run(sim, sim_traffic_warm_up_us(sim));
+    if (sim_sync_applies(&sim->nodes[0]) && !sim_sync_protects_all(sim))
+        sim_fail(sim, "a node is not in the in-sync set of its shard");
     uint64_t before = sim_traffic_bytes(sim);
     const struct sim_node *victim = strike(sim, fault, window_us);
     sim_run(sim, window_us);
@@ -79,6 +85,7 @@ static bool bound_holds(const struct shape *shape, enum fault fault)
     struct sim_options options = {.nodes = shape->nodes,
                                   .primaries = shape->nodes / 2,
                                   .timeout_ms = shape->timeout_ms,
+                                  .mode = shape->mode,
                                   .unchecked = true};
     double worst_ratio = 0, worst_bytes = 0;
     unsigned worst_seed = 0;
@@ -96,10 +103,11 @@ static bool bound_holds(const struct shape *shape, enum fault fault)
     }
     double ratio_max = fault == IDLE ? shape->idle_ratio_max : failing_ratio_max;
     bool holds = worst_ratio > 0 && worst_ratio <= ratio_max;
-    printf("%-6s %3u nodes, timeout %5u ms, %-14s seed %u: %7.0f B/s, %5.2f of Redis's (at most "
-           "%.2f)\n",
-           holds ? "held" : "FAILED", shape->nodes, shape->timeout_ms, fault_names[fault],
-           worst_seed, worst_bytes, worst_ratio, ratio_max);
+    printf(
+        "%-6s %3u nodes, %-6s timeout %5u ms, %-14s seed %u: %7.0f B/s, %5.2f of Redis's (at most "
+        "%.2f)\n",
+        holds ? "held" : "FAILED", shape->nodes, sim_mode_words[shape->mode], shape->timeout_ms,
+        fault_names[fault], worst_seed, worst_bytes, worst_ratio, ratio_max);
     return holds;
 }
 

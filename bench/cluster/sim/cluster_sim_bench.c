@@ -1,5 +1,6 @@
 /* The cluster's control plane at a size that no lab has: N nodes in virtual time, half of them
- * primaries, node timeout 15 s, nothing wrong. Prints one line:
+ * primaries, node timeout 15 s, sync-replication auto, nothing wrong. With "epochs", no shard has
+ * a record. Prints one line:
  *
  *   nodes mode converged_p50_ms converged_ms bytes_per_node_s messages_per_node_s
  *   cpu_us_per_message bytes_per_message core_percent
@@ -14,6 +15,7 @@
 #include <string.h>
 #include <time.h>
 #include "check.h"
+#include "sim_sync.h"
 #include "sim_traffic.h"
 
 #define TIMEOUT_MS 15000
@@ -83,21 +85,25 @@ int main(int argc, char **argv)
     static const char *const modes[] = {[CLUSTER_SPREAD_BOTH] = "both",
                                         [CLUSTER_SPREAD_RUMOUR] = "rumour",
                                         [CLUSTER_SPREAD_RING] = "ring"};
-    if (argc != 4) {
-        fprintf(stderr, "cluster-sim-bench NODES both|rumour|ring SECONDS\n");
+    bool has_records = argc == 4;
+    if (!has_records && (argc != 5 || strcmp(argv[4], "epochs") != 0)) {
+        fprintf(stderr, "cluster-sim-bench NODES both|rumour|ring SECONDS [epochs]\n");
         return 2;
     }
     struct sim_options options = {.seed = 1, .timeout_ms = TIMEOUT_MS, .unchecked = true};
     options.nodes = (unsigned)strtoul(argv[1], NULL, 10);
     options.primaries = options.nodes / 2;
+    options.mode = has_records ? SIM_MODE_AUTO : SIM_MODE_EPOCHS;
     for (unsigned i = 0; i < count_of(modes); i++)
         if (strcmp(argv[2], modes[i]) == 0)
             options.spread = (enum cluster_spread)i;
     uint64_t seconds = strtoull(argv[3], NULL, 10);
-    if (options.nodes < 4 || options.nodes > CLUSTER_NODES_MAX / 2 || seconds == 0)
+    if (options.nodes < 6 || options.nodes > CLUSTER_NODES_MAX / 2 || seconds == 0)
         return 2;
     struct sim *sim = sim_new(&options);
     sim_run(sim, sim_traffic_warm_up_us(sim));
+    if (has_records && !sim_sync_protects_all(sim))
+        sim_fail(sim, "a node is not in the in-sync set of its shard");
     struct totals before = totals_get(sim);
     sim->options.timed = true;
     sim_run(sim, seconds * SECOND);
