@@ -359,7 +359,10 @@ void records_append(const struct cluster *c, const struct cluster_node *n, struc
     uint8_t slots[BUS_SLOTS_SIZE], removed[BUS_SLOTS_SIZE];
     node_record_slots(record->ranges, slots);
     node_record_slots(record->removed, removed);
-    if (node_has(n, BUS_NODE_PFAIL | BUS_NODE_FAIL) || node_is_silent(c, n) ||
+    /* The shard record that has barred a claim may have been outdated, until the next retry. */
+    bool is_undecided = n->sync.barred_us != 0 && c->now_us - n->sync.barred_us < 2 * RETRY_US &&
+                        !node_has(n, BUS_NODE_FAIL);
+    if (((node_has(n, BUS_NODE_PFAIL | BUS_NODE_FAIL) || node_is_silent(c, n)) && !is_undecided) ||
         !node_record_is_current(n))
         SLOTS_EACH (slot, slots) {
             const struct cluster_node *owner = cluster_slot_node(c, slot);

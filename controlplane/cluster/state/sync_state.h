@@ -54,10 +54,10 @@ struct sync_lead {
     bool overdue;       /* the witnesses have not stored the proposal within the node timeout */
     struct sync_replica replicas[SYNC_REPLICAS_MAX];
     uint32_t replica_count;
-    uint64_t view_version;  /* the first view of the term */
-    uint64_t fence_version; /* no replica leaves the wait set before this view is settled */
-    uint64_t drain_version; /* a manual failover: the view that stops reads; 0: none */
-    uint64_t committed_us;  /* a manual failover: when the whole log was committed; 0: not yet */
+    uint64_t view_version;   /* the first view of the term */
+    uint64_t fence_version;  /* no replica leaves the wait set before this view is settled */
+    uint64_t drain_version;  /* a manual failover: the view that stops reads; 0: none */
+    uint64_t committed_us;   /* a manual failover: when the whole log was committed; 0: not yet */
     bool has_applicant;      /* a replica outside the wait set has a mark to reach */
     uint32_t replicas_known; /* all replicas of this node at the last LEASE */
     uint64_t lease_sent_us, lease_send_us;
@@ -70,9 +70,9 @@ struct sync_follow {
     uint64_t sequence, ticket;
     uint64_t heard_us, promised_until_us;
     struct sync_position start; /* of the newest term whose LEASE has named it */
-    bool online;         /* the primary has been told that replication works */
-    bool unlisted;       /* that LEASE proves that no record has this node */
-    uint64_t yield_us;   /* when the primary last reported that it is not a member */
+    bool online;                /* the primary has been told that replication works */
+    bool unlisted;              /* that LEASE proves that no record has this node */
+    uint64_t yield_us;          /* when the primary last reported that it is not a member */
     uint64_t replace_us; /* when to run for election in place of such a primary; 0: not planned */
     uint64_t moved_us;   /* since when a former shard's record prevents a resync; 0: none does */
     uint64_t leave_us;   /* when to ask a former shard's primary for its wait set again */
@@ -191,9 +191,10 @@ struct sync_peer {
     bool awaited;               /* a new primary expects it to join */
     bool barred;                /* a record has contradicted its claim since the last change */
     uint8_t greetings;          /* how often it has been sent the records of other shards */
+    uint64_t barred_us;         /* when a record last contradicted its claim; 0: never */
     uint64_t round;             /* the last one that it has granted */
     uint64_t spread_generation; /* of our record, which it has acknowledged */
-    uint64_t voted_us;      /* a primary: when this node last voted, even by force, to replace it */
+    uint64_t voted_us; /* a primary: when this node last voted, even by force, to replace it */
     /* A replica of this node. */
     uint64_t granted_us;    /* as in struct sync_replica, since its link is up */
     uint64_t join_us;       /* it may not join before */

@@ -181,6 +181,7 @@ void sync_ownership_object(struct cluster *c, struct cluster_node *claimant, con
 {
     const struct cluster_node *informant = informant_of(c, claimant);
     claimant->sync.barred = true;
+    claimant->sync.barred_us = c->now_us;
     sync_ownership_dispute(c, informant, claimant->shard_id, slots);
     /* Either side may have an outdated record of the claimant's own shard. */
     sync_record_tell(c, informant, claimant);
