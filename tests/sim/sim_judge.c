@@ -358,9 +358,9 @@ static bool has_given_up(const struct sim_node *node, unsigned slot)
     return owner && strcmp(owner, node->id) != 0;
 }
 
-/* Invariant 6: only a claim with a greater epoch changes who owns a slot. In a tie, the slots of a
- * record go only to the node with the later term. Without a record, a primary may give up its own
- * slots in a tie, unless it was elected in that epoch. Only then may others follow. */
+/* Invariant 6: only a claim with a greater epoch changes who owns a slot. Without a record, a
+ * primary may give up its own slots in a tie, unless it was elected in that epoch. Only then may
+ * others follow. */
 void sim_check_view(struct sim_node *node, const struct cluster_view *view)
 {
     struct sim *sim = node->sim;
@@ -381,7 +381,7 @@ void sim_check_view(struct sim_node *node, const struct cluster_view *view)
             j->yielded_epochs[shard] = epoch;
         bool was_yielded = is_tie && judge_of(&sim->nodes[before])->yielded_epochs[shard] == epoch;
         if (is_tie && sim_sync_record(&sim->nodes[before]) && sim_sync_record(owner))
-            was_yielded = judge_of(owner)->term > judge_of(&sim->nodes[before])->term;
+            was_yielded = false;
         if (changes && epoch <= j->owner_epochs[shard] && !was_yielded)
             sim_fail(sim,
                      "(6) node %u gives the slots of shard %u from %d (epoch %llu) to %u (%llu)",

@@ -11,6 +11,7 @@
 /* Beyond the node timeout: a better replica that cannot win is waited for, and reports are relayed.
  */
 #define ELECTION_US (2 * SECOND)
+#define HOLD_LONGEST_US (500 * MS)    /* until a replica that does not answer has been removed */
 #define ELECTABLE_AGE_US (8 * SECOND) /* well within cluster-replica-validity-factor */
 
 static bool reaches(const struct sim *sim, unsigned a, unsigned b)
@@ -144,6 +145,23 @@ static bool has_majority(const struct sim_promises *p, unsigned node, unsigned a
     return count > sim->options.primaries / 2;
 }
 
+static bool reaches_most(const struct sim_node *node, const struct sync_witnesses *witnesses)
+{
+    unsigned count = 0;
+    for (uint32_t i = 0; i < witnesses->count; i++)
+        count +=
+            reaches(node->sim, node->index, sim_node_by_id(node->sim, witnesses->ids[i])->index);
+    return witnesses->count == 0 || count > witnesses->count / 2;
+}
+
+/* Only a shard's primary replaces its witnesses, so they can be former voters. */
+static bool may_win_term(const struct sim_node *node)
+{
+    const struct sync_record *record = sim_sync_record(node);
+    return sim_sync_is_member(node) && reaches_most(node, &record->witnesses) &&
+           reaches_most(node, &record->former);
+}
+
 static bool is_replaceable(const struct sim_promises *p, unsigned owner)
 {
     const struct sim *sim = p->sim;
@@ -153,8 +171,8 @@ static bool is_replaceable(const struct sim_promises *p, unsigned owner)
                          strcmp(r->following, sim->nodes[owner].id) == 0 &&
                          sim->now_us - r->contact_us < ELECTABLE_AGE_US;
         if (sim_sync_record(&sim->nodes[i]))
-            electable = strcmp(r->following, sim->nodes[owner].id) == 0 &&
-                        sim_sync_is_member(&sim->nodes[i]);
+            electable =
+                strcmp(r->following, sim->nodes[owner].id) == 0 && may_win_term(&sim->nodes[i]);
         if (electable && has_majority(p, i, owner))
             return true;
     }
@@ -253,7 +271,7 @@ static void replacement_check(struct sim_promises *p, unsigned shard)
                  (unsigned long long)(replace_us(p) / MS));
 }
 
-static void service_check(const struct sim_promises *p)
+static void service_check(struct sim_promises *p)
 {
     struct sim *sim = p->sim;
     /* A primary that returns from a minority waits for up to a node timeout. */
@@ -269,7 +287,13 @@ static void service_check(const struct sim_promises *p)
          * exchanged one of its voters for another. */
         if (owner->pausing || sim->now_us - p->fault_us <= patience_us)
             continue;
-        if (!sim_shell_serves(owner, 0, sim_shard_first(sim, shard)))
+        unsigned slot = sim_shard_first(sim, shard);
+        struct sim_shard_watch *w = &p->shards[shard];
+        since_update(sim, &w->holding_us, !sim_shell_serves(owner, 0, slot));
+        if (w->holding_us != 0 && sim->now_us - w->holding_us > HOLD_LONGEST_US)
+            sim_fail(sim, "(promise 2) node %u holds its replies for more than %llu ms",
+                     owner->index, HOLD_LONGEST_US / MS);
+        if (!sim_shell_executes(owner, 0, slot))
             sim_fail(sim,
                      "(promise 2) node %u does not serve, but every primary reaches a majority",
                      owner->index);
@@ -308,6 +332,8 @@ void sim_promises_disturb(struct sim_promises *p)
     struct sim *sim = p->sim;
     p->changed_us = p->fault_us = sim->now_us;
     p->one_way = false;
+    for (unsigned shard = 0; shard < sim->options.primaries; shard++)
+        p->shards[shard].holding_us = 0;
     for (unsigned a = 0; a < sim->count; a++)
         for (unsigned b = 0; b < sim->count; b++)
             p->one_way |= sim_net_blocked(sim, a, b) && !sim_net_blocked(sim, b, a);

@@ -19,6 +19,7 @@ struct sim_promises {
         /* Since when the owner reaches a majority, and since when it is replaceable; 0: it is not.
          */
         uint64_t majority_us, replaceable_us;
+        uint64_t holding_us; /* since when its replies wait for the lease; 0: they do not */
     } shards[SIM_FAULTY_MAX];
 };
 
