@@ -16,11 +16,25 @@ static bool supports_detours(const struct cluster_node *n)
     return !n->sync.unable && node_record_says(n, NODE_RECORD_ALL_MODES);
 }
 
+/* A PING can arrive long after the last lease, and the replica's timeout counts from that lease. */
+static bool is_overdue(const struct cluster *c, const struct cluster_node *n)
+{
+    if (c->now_us - n->data_received_us >= c->sync.detour_after_us)
+        return true;
+    if (n == c->self->primary)
+        return n->relayed_us == c->now_us;
+    const struct sync_lead *lead = &c->sync.lead;
+    for (uint32_t i = 0; c->sync.phase == SYNC_LEADING && i < lead->replica_count; i++)
+        if (strcmp(lead->replicas[i].id, n->id) == 0)
+            return c->now_us - lead->replicas[i].answered_us >= c->sync.detour_after_us;
+    return false;
+}
+
 bool cluster_detour_is_needed(const struct cluster *c, const struct cluster_node *n)
 {
     return c->sync.detour_after_us != 0 && (n == c->self->primary || n->primary == c->self) &&
-           c->now_us - n->data_received_us >= c->sync.detour_after_us && n->died_us == 0 &&
-           !node_has(n, BUS_NODE_FAIL | BUS_NODE_NOADDR) && supports_detours(n);
+           is_overdue(c, n) && n->died_us == 0 && !node_has(n, BUS_NODE_FAIL | BUS_NODE_NOADDR) &&
+           supports_detours(n);
 }
 
 /* Each message takes a random relay, because some may be cut from the receiver too. */
@@ -29,9 +43,8 @@ static const struct cluster_node *relay_choose(struct cluster *c, const struct c
     uint32_t first = (uint32_t)rng_below(&c->rng, c->node_count);
     for (uint32_t i = 0; i < c->node_count; i++) {
         const struct cluster_node *n = c->nodes[(first + i) % c->node_count];
-        if (n != to && n != c->self && cluster_link_to(n) && supports_detours(n) &&
-            !n->suspected && !node_is_silent(c, n) &&
-            !node_record_suspects(&n->records.view, to->id))
+        if (n != to && n != c->self && cluster_link_to(n) && supports_detours(n) && !n->suspected &&
+            !node_is_silent(c, n) && !node_record_suspects(&n->records.view, to->id))
             return n;
     }
     return nullptr;

@@ -29,8 +29,6 @@ static void a_working_link_needs_no_detour(void **state)
 static void the_replica_stays_in_sync_across_a_cut_bus_link(void **state)
 {
     cut_from_3 = 1 << 0;
-    /* The detour can begin too late if a PING has arrived long after the last lease. */
-    test_net_run(net, 2000);
     HOLDS(10000, members(0) == 2 && answers(0, 0));
     assert_true(deliveries > 0);
     assert_true(test_net_flags(net, 0, 3) & BUS_NODE_PFAIL); /* a detour is no sign of life */

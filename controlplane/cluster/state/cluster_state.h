@@ -61,6 +61,7 @@ struct cluster_node {
     uint64_t current_epoch; /* the greatest that it has shown: an older header came late */
     uint64_t doubt_us;      /* since when its headers show an older epoch; 0: they do not */
     uint64_t created_us, data_received_us, fail_us;
+    uint64_t relayed_us;  /* when its last message by a detour arrived */
     uint64_t forgiven_us; /* stall time added to its timeouts since its last message */
     uint64_t died_us;     /* a link ended with its process, nothing was heard since; 0: none did */
     uint64_t evidence_us; /* when its latest PING, PONG or death occurred; a stall keeps it */

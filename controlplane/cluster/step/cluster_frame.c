@@ -168,6 +168,7 @@ static void detour_take(struct cluster *c, struct cluster_node *relay, const str
         c->counts.frames_refused++;
         return;
     }
+    sender->relayed_us = c->now_us;
     cluster_epoch_adopt(c, sender, &inner.header);
     module_take(c, sender, &inner);
 }
