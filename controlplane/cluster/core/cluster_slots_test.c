@@ -624,20 +624,17 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(slots_spread_and_are_served),
+        cmocka_unit_test(slot_not_claimed_by_its_owner_is_free),
         cmocka_unit_test(epoch_collisions_resolve),
         cmocka_unit_test(setslot_moves_a_slot),
-        cmocka_unit_test(setslot_waits_for_one_save_at_most),
         cmocka_unit_test(moves_outlive_a_restart),
         cmocka_unit_test(a_slot_that_leaves_is_saved_at_once),
         cmocka_unit_test(slots_added_are_not_told_at_once),
-        cmocka_unit_test(imported_slot_is_told_at_once),
         cmocka_unit_test(lost_slot_keeps_its_keys_for_an_import),
         cmocka_unit_test(stale_claimant_gets_an_update),
         cmocka_unit_test(primary_without_slots_follows_the_new_owner),
-        cmocka_unit_test(slot_not_claimed_by_its_owner_is_free),
         cmocka_unit_test(slow_disk_delays_what_is_shown),
         cmocka_unit_test(broken_disk_shows_nothing),
-        cmocka_unit_test(imported_slot_is_never_nobodys),
         cmocka_unit_test(taken_slot_is_its_owners_until_it_is_ours),
         cmocka_unit_test(promoted_replica_shows_the_old_owner_until_then),
         cmocka_unit_test(undone_demotion_is_not_announced),
@@ -648,5 +645,12 @@ int main(void)
         cmocka_unit_test(reset_forgets_everything),
         cmocka_unit_test(maps_converge_after_a_partition),
     };
-    return cmocka_run_group_tests(tests, test_net_use_epochs_only, NULL);
+    /* With records, these moves wait for the witnesses: see sync_transfer_test.c. */
+    const struct CMUnitTest without_records[] = {
+        cmocka_unit_test(setslot_waits_for_one_save_at_most),
+        cmocka_unit_test(imported_slot_is_told_at_once),
+        cmocka_unit_test(imported_slot_is_never_nobodys),
+    };
+    int failed = TEST_NET_RUN_BOTH(tests);
+    return failed + cmocka_run_group_tests(without_records, test_net_use_epochs_only, NULL);
 }

@@ -651,8 +651,6 @@ static void outsider_needs_accept_loss(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_teardown(off_sends_and_saves_nothing, end),
-        cmocka_unit_test_teardown(switching_on_never_answers_asynchronously, end),
         cmocka_unit_test_teardown(two_voters_reject_writes, end),
         cmocka_unit_test_teardown(slow_replica_leaves_and_rejoins, end),
         cmocka_unit_test_teardown(below_the_minimum_held_replies_die, end),
@@ -665,7 +663,6 @@ int main(void)
         cmocka_unit_test_teardown(empty_primary_yields, end),
         cmocka_unit_test_teardown(primary_that_evicts_yields, end),
         cmocka_unit_test_teardown(unsent_removal_is_forgotten, end),
-        cmocka_unit_test_teardown(many_voters_are_not_all_witnesses, end),
         cmocka_unit_test_teardown(restarted_primary_takes_a_new_term, end),
         cmocka_unit_test_teardown(member_is_not_elected_during_its_shutdown, end),
         cmocka_unit_test_teardown(resync_waits_for_the_removal, end),
@@ -673,16 +670,23 @@ int main(void)
         cmocka_unit_test_teardown(manual_failover_does_not_wait_for_the_lease, end),
         cmocka_unit_test_teardown(forced_failover_waits_for_the_lease, end),
         cmocka_unit_test_teardown(switching_on_after_a_failback_is_prompt, end),
-        cmocka_unit_test_teardown(takeover_by_an_uninformed_replica_is_undone, end),
-        cmocka_unit_test_teardown(partial_claim_is_ignored, end),
         cmocka_unit_test_teardown(loss_is_accepted_only_by_command, end),
         cmocka_unit_test_teardown(lost_witnesses_are_replaced_by_command, end),
         cmocka_unit_test_teardown(change_without_witnesses_is_reported, end),
         cmocka_unit_test_teardown(witnesses_answer_only_once_saved, end),
-        cmocka_unit_test_teardown(successor_switches_the_mode_off, end),
         cmocka_unit_test_teardown(last_member_keeps_its_data, end),
         cmocka_unit_test_teardown(member_with_a_working_primary_may_leave, end),
         cmocka_unit_test_teardown(outsider_needs_accept_loss, end),
     };
-    return cmocka_run_group_tests(tests, test_net_use_epochs_only, NULL);
+    /* These begin or end with a shard that has no record. */
+    const struct CMUnitTest without_records[] = {
+        cmocka_unit_test_teardown(off_sends_and_saves_nothing, end),
+        cmocka_unit_test_teardown(switching_on_never_answers_asynchronously, end),
+        cmocka_unit_test_teardown(many_voters_are_not_all_witnesses, end),
+        cmocka_unit_test_teardown(takeover_by_an_uninformed_replica_is_undone, end),
+        cmocka_unit_test_teardown(partial_claim_is_ignored, end),
+        cmocka_unit_test_teardown(successor_switches_the_mode_off, end),
+    };
+    int failed = TEST_NET_RUN_BOTH(tests);
+    return failed + cmocka_run_group_tests(without_records, test_net_use_epochs_only, NULL);
 }

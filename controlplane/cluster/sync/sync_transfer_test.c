@@ -168,6 +168,7 @@ static void a_successor_takes_a_bequeathed_slot(void **state)
 {
     OK(0, "delslots %u", SLOT);
     test_net_run(net, 2000);
+    assert_int_equal(test_net_owner(net, 0, SLOT), -1);
     inject(3, 0, SYNC_BEQUEST, "5-5");
     expect_owner(0);
 }
