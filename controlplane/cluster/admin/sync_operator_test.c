@@ -289,7 +289,8 @@ static void a_reset_primary_is_replaced(void **state)
 static bool is_no_lease_of_0(void *ctx, unsigned from, unsigned to, const struct bus_message *m)
 {
     (void)ctx, (void)to;
-    return from != 0 || m->header.type != BUS_MODULE || m->module.type != SYNC_LEASE;
+    return from != 0 || m->header.type != BUS_MODULE ||
+           (m->module.type != SYNC_LEASE && m->module.type != DETOUR_FORWARD);
 }
 
 static void a_moved_replica_keeps_its_data_until_its_primary_confirms(void **state)
