@@ -120,6 +120,7 @@ static void drop_old(struct worker *w, void *arg)
     upcalls.scripts->replace(w->node, NULL);
     slot_moves_replace(&w->node->persistence->moves, NULL);
     site_slots_load(&w->node->persistence->site, slice_str(""));
+    copy_tracker_fix(&w->node->repl.copy, (struct copy_position){0});
     d->placed(d->arg, d->log_end);
     clients_hold_back(w->node, false);
     write_barrier_end(d->barrier);

@@ -83,6 +83,7 @@ void admin_forget(struct cluster *c, const struct cluster_admin *admin)
         return;
     cluster_forgotten_add(c, n->id, FORGOTTEN_S);
     c->broadcast_want = true;
+    sync_on_forgotten(c, n);
     cluster_node_remove(c, n);
     cluster_admin_ok_settled(c, admin);
 }

@@ -5,6 +5,7 @@
 #include <string.h>
 #include "array_grow.h"
 #include "cluster_gossip.h"
+#include "sync.h"
 #include "sync_ownership.h"
 #include "voters_change.h"
 
@@ -64,6 +65,7 @@ void cluster_forgotten_hear(struct cluster *c, const struct cluster_node *sender
      * remember for as long as anybody names it. */
     if (forgotten)
         return;
+    sync_on_forgotten(c, n);
     cluster_node_remove(c, n);
     cluster_persist_soon(c);
 }

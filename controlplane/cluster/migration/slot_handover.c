@@ -5,7 +5,6 @@
 #include "slot_handover.h"
 #include "slot_jobs.h"
 #include "sync_ownership.h"
-#include "sync_transfer.h"
 #include "sync_slots.h"
 #include "sync_status.h"
 
@@ -210,7 +209,6 @@ static void fenced_advance(struct cluster *c, struct handover *h)
         handover_changed(c);
         slot_jobs_due(c, c->now_us);
     } else if (!cluster_sync_is_strict(c) && handover_shard_gone(c, h->record.peer_shard)) {
-        sync_transfer_reclaim(c, h->record.peer_shard, h->record.slots);
         fence_lift(c, h);
     } else if (!h->served || h->ask_us != 0) {
         ask(c, h);

@@ -17,6 +17,8 @@
  * A replica that has missed such a change has a line "vars missed-handover <node>".
  * Synchronous replication adds "vars sync-register <register>" for each shard that has used it,
  * followed by "vars sync-holdings <holdings>" and "vars sync-listed <incarnation>" (sync_record.h).
+ * With the modes auto and no, these names begin with "shard-", and "vars shard-appointed <term>"
+ * can follow. The node's own shard then also has a closed "sync-register", which only 0.6.0 reads.
  *
  * A node that has voted writes "vars open-vote:<node> <epoch>" for each replica that its vote may
  * have elected, and "vars votes-listed <lastVoteEpoch>" to show that there are no others.

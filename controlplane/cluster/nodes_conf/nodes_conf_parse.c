@@ -479,9 +479,14 @@ static bool read_register(struct reader *r, struct slice value)
     conf->registers = array_grow(conf->registers, count, sizeof(*conf->registers));
     if (!sync_register_parse(value, &conf->registers[count]))
         return refuse(r, "invalid sync-register entry");
-    for (uint32_t i = 0; i < count; i++)
-        if (strcmp(conf->registers[i].shard, conf->registers[count].shard) == 0)
-            return refuse(r, "duplicate sync-register entry for a shard");
+    const struct sync_register *added = &conf->registers[count];
+    for (uint32_t i = 0; i < count; i++) {
+        if (strcmp(conf->registers[i].shard, added->shard) != 0)
+            continue;
+        bool is_for_rollback = sync_record_is_lenient(&conf->registers[i].record) &&
+                               added->record.term.number != 0 && !added->record.on;
+        return is_for_rollback || refuse(r, "duplicate sync-register entry for a shard");
+    }
     conf->register_count++;
     return true;
 }
@@ -498,6 +503,13 @@ static bool read_listed(struct reader *r, struct slice value)
     uint32_t count = r->conf->register_count;
     return (count > 0 && parse_u64(value, &r->conf->registers[count - 1].listed_as)) ||
            refuse(r, "invalid sync-listed entry, or no sync-register entry before it");
+}
+
+static bool read_appointed(struct reader *r, struct slice value)
+{
+    uint32_t count = r->conf->register_count;
+    return (count > 0 && parse_u64(value, &r->conf->registers[count - 1].appointed_term)) ||
+           refuse(r, "invalid shard-appointed entry, or no shard-register entry before it");
 }
 
 static bool read_absent(struct reader *r, struct slice id)
@@ -574,6 +586,8 @@ static bool read_var(struct reader *r, struct slice name, struct slice value, st
         return read_holdings(r, value);
     if (word_is(name, "sync-listed") || word_is(name, "shard-listed"))
         return read_listed(r, value);
+    if (word_is(name, "shard-appointed"))
+        return read_appointed(r, value);
     if (starts_with(name, NODES_CONF_OPEN_VOTE_VAR))
         return read_open_vote(r, name, value);
     if (word_is(name, "votes-listed"))

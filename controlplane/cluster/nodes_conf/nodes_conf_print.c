@@ -159,6 +159,8 @@ void nodes_conf_print_register(struct text *out, const struct sync_register *sto
     }
     if (stored->listed_as != 0)
         text_printf(out, "\nvars %s-listed %llu", prefix, (unsigned long long)stored->listed_as);
+    if (stored->appointed_term != 0 && stored->appointed_term == stored->record.term.number)
+        text_printf(out, "\nvars shard-appointed %llu", (unsigned long long)stored->appointed_term);
     text_printf(out, "\n");
 }
 

@@ -57,10 +57,10 @@ struct sync_record {
     struct sync_term term; /* not none; term.node is the primary that wrote the record */
     uint64_t version;
     bool on;
-    bool closing;     /* on, but the next record is off */
+    bool closing; /* on, but the next record is off */
     enum sync_mode mode;
     struct sync_position departed; /* of the primary when it last removed a member */
-    uint32_t minimum; /* min-sync-replicas, at most SYNC_REPLICAS_MAX */
+    uint32_t minimum;              /* min-sync-replicas, at most SYNC_REPLICAS_MAX */
     uint32_t member_count;
     struct sync_member members[SYNC_MEMBERS_MAX]; /* with the primary; each ID once */
     struct sync_witnesses witnesses;              /* not empty */
@@ -76,6 +76,7 @@ struct sync_register {
     struct sync_record record; /* term.number 0: none */
     /* This node's incarnation in an earlier record or a wait set; 0 once a LEASE has refuted that.
      * The record may omit it, but be on a minority only, or a later one may not have arrived. */
+    uint64_t appointed_term; /* after which the operator has replaced this primary's data, or 0 */
     uint64_t listed_as;
 };
 

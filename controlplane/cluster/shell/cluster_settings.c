@@ -176,6 +176,7 @@ bool cluster_settings_from(const struct config *c, struct cluster_config *s, cha
     s->migration_log_max = (uint32_t)c->cluster_slot_migration_log_max_len;
     s->arbiter = c->cluster_arbiter;
     s->sync_replication = (enum sync_mode)c->sync_replication;
+    s->allow_reads_when_down = c->cluster_allow_reads_when_down;
     s->epochs_only = c->cluster_epochs_only;
     s->sync_resume_timeout_s = (uint32_t)c->sync_resume_timeout_s;
     s->min_sync_replicas = (uint32_t)c->min_sync_replicas;

@@ -110,15 +110,14 @@ static void incarnation_follow(struct cluster_shell *s)
     bool strict = cluster_sync_is_strict(s->cluster);
     bool eligible = !strict || cluster_settings_sync_conflict(config) == NULL;
     if (strict && eligible && y->may_differ && !y->resync_requested &&
-        cluster_sync_on(s->cluster) &&
-        !repl_shell_resyncs(s->replication)) {
+        cluster_sync_on(s->cluster) && !repl_shell_resyncs(s->replication)) {
         y->resync_requested = true;
         repl_shell_spoilt(s->replication);
     }
     if (y->incarnation.value != 0 && y->incarnation.value == cluster_sync_revoked(s->cluster))
         (void)incarnation_end(&y->incarnation);
-    bool wanted = eligible && !(strict && y->may_differ) && !y->is_spoilt && y->started &&
-                  !s->loading;
+    bool wanted =
+        eligible && !(strict && y->may_differ) && !y->is_spoilt && y->started && !s->loading;
     if (wanted && y->incarnation.value == 0)
         incarnation_begin(&y->incarnation);
     else if (!wanted && y->incarnation.value != 0)
@@ -155,7 +154,9 @@ static enum repl_resync on_full_resync(void *shell)
     if (!incarnation_end(&y->incarnation))
         return REPL_RESYNC_DENIED;
     y->may_differ = y->is_spoilt = y->resync_requested = false;
-    position_forget(s);
+    /* The old data stays until the transfer is complete. */
+    copy_tracker_fix(s->host.copy,
+                     copy_tracker_get(s->host.copy, s->host.files(s->host.arg).log_end));
     return cluster_sync_on(s->cluster) ? REPL_RESYNC_TRUSTED : REPL_RESYNC_ALLOWED;
 }
 
@@ -246,7 +247,8 @@ static void directive_publish(enum sync_mode mode)
 
 static bool record_is_strict(const struct cluster_shell *s)
 {
-    return sync_record_is_strict(cluster_sync_record(s->cluster, cluster_self_shard_id(s->cluster)));
+    return sync_record_is_strict(
+        cluster_sync_record(s->cluster, cluster_self_shard_id(s->cluster)));
 }
 
 static void directive_follow(struct cluster_shell *s)
@@ -278,11 +280,12 @@ static bool voters_suffice(const struct cluster_shell *s, char reason[CONFIG_ERR
     cluster_sync_status(s->cluster, &status);
     if (record_is_strict(s) || status.enough_voters)
         return true;
-    snprintf(reason, CONFIG_ERROR_SIZE,
-             "sync-replication yes needs at least 3 primaries with slots that support it, and "
-             "they must be a majority. This node knows %u such primaries of %u. A smaller cluster needs "
-             "CLUSTER VOTERS SET",
-             status.sync_voters, status.voters);
+    snprintf(
+        reason, CONFIG_ERROR_SIZE,
+        "sync-replication yes needs at least 3 primaries with slots that support it, and "
+        "they must be a majority. This node knows %u such primaries of %u. A smaller cluster needs "
+        "CLUSTER VOTERS SET",
+        status.sync_voters, status.voters);
     return false;
 }
 

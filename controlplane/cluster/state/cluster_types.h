@@ -44,10 +44,10 @@ struct cluster_config {
     uint32_t node_timeout_ms;
     uint32_t manual_timeout_ms; /* cluster-manual-failover-timeout */
     uint32_t ping_interval_ms;  /* the longest; 0: no limit */
-    char ip[BUS_IP_SIZE];  /* this node's own address; empty: learnt from the first MEET */
-    char ip6[BUS_IP_SIZE]; /* a second one, told when the other nodes use it; empty: none */
-    uint16_t port, cport;  /* clients; the bus */
-    uint16_t tls_port;     /* clients that speak TLS; 0: none */
+    char ip[BUS_IP_SIZE];       /* this node's own address; empty: learnt from the first MEET */
+    char ip6[BUS_IP_SIZE];      /* a second one, told when the other nodes use it; empty: none */
+    uint16_t port, cport;       /* clients; the bus */
+    uint16_t tls_port;          /* clients that speak TLS; 0: none */
     bool tls; /* so do the nodes with each other: CLUSTER MEET and NODES name that port */
     bool tls_replication; /* replicas go to that port, too */
     char announce_ip[BUS_IP_SIZE];
@@ -63,6 +63,7 @@ struct cluster_config {
     bool import_alone;          /* migrate-replica-timeout 0: even if all replicas have failed */
     uint32_t migration_log_max; /* cluster-slot-migration-log-max-len */
     bool arbiter;
+    bool allow_reads_when_down;
     enum sync_mode sync_replication;
     const char *sync_conflict; /* static: why this node cannot be a member; NULL: it can */
     bool sync_switch_off;      /* by CONFIG SET: a primary does not inherit sync-replication yes */

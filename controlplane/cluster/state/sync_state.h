@@ -157,6 +157,7 @@ struct sync {
     bool first;              /* no record that is on is known to have been stored */
     bool prepared_on;        /* the newest record was on when the attempt began */
     bool unobtrusive;        /* the primary serves as before until its first record is stored */
+    bool reads_freely;       /* by cluster-allow-reads-when-down; writes are refused meanwhile */
     bool resumes;            /* the term is sought for a copy that is no member */
     bool new_witnesses;      /* those of lead.stored are asked, not those of the newest record */
     bool few_voters;         /* the last attempt to switch the mode on found too few */

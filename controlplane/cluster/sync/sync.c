@@ -32,20 +32,33 @@ static bool may_be_replaced(const struct cluster *c)
 static bool holds_replies(const struct cluster *c)
 {
     const struct sync_lead *lead = &c->sync.lead;
-    if (c->sync.phase != SYNC_LEADING || lead->stored.mode == SYNC_MODE_NO)
+    if (c->sync.phase != SYNC_LEADING || lead->stored.mode == SYNC_MODE_NO || c->sync.reads_freely)
         return false;
     if (lead->stored.mode == SYNC_MODE_YES)
         return true;
     return lead->established && (c->self->replica_count > 0 || lead->replica_count > 0);
 }
 
+/* With cluster-allow-reads-when-down, a primary answers reads although it may have been replaced.
+ */
+static void free_reads_update(struct cluster *c, enum sync_state state)
+{
+    struct sync *s = &c->sync;
+    bool did = s->reads_freely;
+    s->reads_freely = c->config.allow_reads_when_down && !c->ok && !cluster_sync_is_strict(c) &&
+                      (state == SYNC_STATE_SERVING || state == SYNC_STATE_NO_TERM) &&
+                      (did || cluster_sync_lease_us(c) <= c->now_us);
+    s->tenure += s->reads_freely && !did; /* the held writes must not be acknowledged */
+}
+
 static void policy_update(struct cluster *c, enum sync_state state)
 {
     struct sync *s = &c->sync;
+    free_reads_update(c, state);
     struct sync_policy policy;
     memset(&policy, 0, sizeof(policy)); /* it is compared bytewise */
     policy.tenure = s->tenure;
-    policy.refusal = refusal_of(state);
+    policy.refusal = s->reads_freely ? SYNC_REFUSAL_FEW_REPLICAS : refusal_of(state);
     if (state == SYNC_STATE_FEW_VOTERS && may_be_replaced(c))
         policy.refusal = SYNC_REFUSAL_NO_TERM;
     policy.holds = holds_replies(c);
@@ -59,7 +72,7 @@ static void policy_update(struct cluster *c, enum sync_state state)
     }
     if (state != SYNC_STATE_OFF && c->self->primary && c->self->primary->sync.able)
         policy.acknowledge_as = s->incarnation;
-    if (state == SYNC_STATE_NO_TERM) {
+    if (state == SYNC_STATE_NO_TERM && !s->reads_freely) {
         policy.postpones = c->now_us < s->state_us + POSTPONE_US;
         sync_due(c, s->state_us + POSTPONE_US);
     }
@@ -176,7 +189,8 @@ void sync_validate(const struct cluster *c)
     if (s->phase != SYNC_LEADING)
         return;
     CHECK(node_is_primary(c->self) && (lead->established || !lead->open));
-    if (lead->stored.mode == SYNC_MODE_NO || (!lead->established && !s->policy.holds))
+    if (lead->stored.mode == SYNC_MODE_NO || s->reads_freely ||
+        (!lead->established && !s->policy.holds))
         return;
     /* The replies wait for every replica that could be elected. */
     const struct sync_record *records[] = {lead->established ? &lead->stored : NULL,

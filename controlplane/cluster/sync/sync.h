@@ -74,6 +74,9 @@ bool sync_is_starting(const struct cluster *c);
 /* Returns why this node's shard can have no record in the modes auto and no, as a static clause, or
  * NULL. */
 const char *sync_mode_obstacle(const struct cluster *c);
+/* CLUSTER FORGET is about to remove n. With the last node of a shard, a lenient record is closed.
+ */
+void sync_on_forgotten(struct cluster *c, const struct cluster_node *n);
 
 /* ---- sync_election.c: the link to failover ---- */
 /* The operator has forced a failover to this replica, which is no member. It takes over if it wins

@@ -97,18 +97,22 @@ void sync_yield_take(struct cluster *c, struct cluster_node *sender, const struc
     c->sync.follow.unlisted = false;
 }
 
+bool sync_primary_yields(const struct cluster *c)
+{
+    uint64_t yield_us = c->sync.follow.yield_us;
+    return yield_us != 0 && c->now_us - yield_us < YIELD_VALID_US;
+}
+
 bool sync_follows_outsider(const struct cluster *c)
 {
     const struct cluster_node *primary = c->self->primary;
-    uint64_t yield_us = c->sync.follow.yield_us;
     if (!primary || !node_is_primary(primary) ||
         (primary->slot_count == 0 && !handover_needs_primary(c)))
         return false;
     bool reset = primary->shard_id[0] && !sync_same_id(primary->shard_id, c->self->shard_id);
     bool is_foreign = cluster_sync_is_strict(c) ? primary->sync.unable
                                                 : sync_support_of(c, primary) == SYNC_UNSUPPORTED;
-    return is_foreign || reset ||
-           (yield_us != 0 && c->now_us - yield_us < YIELD_VALID_US);
+    return is_foreign || reset || sync_primary_yields(c);
 }
 
 static uint32_t members_ahead(const struct cluster *c, const struct sync_record *record)
@@ -203,7 +207,8 @@ void sync_outsider_advance(struct cluster *c)
         if (c->election.state == ELECTION_ASKING && !c->election.forced && !sync_self_is_member(c))
             c->up->failover_abandon(c);
         replacement_advance(c, record);
-    } else if (c->now_us >= s->yield_send_us && sync_state_of(c) == SYNC_STATE_NOT_MEMBER) {
+    } else if (c->now_us >= s->yield_send_us && sync_state_of(c) == SYNC_STATE_NOT_MEMBER &&
+               !sync_resume_may_seed(c)) {
         struct sync_message m = sync_message_of(c, SYNC_YIELD);
         m.record = *record;
         sync_send_to_replicas(c, &m);

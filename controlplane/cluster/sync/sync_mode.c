@@ -143,7 +143,23 @@ void sync_record_void(struct cluster *c, const struct sync_record *record, const
     const struct sync_record off = sync_record_voided(record);
     cluster_log(c, LOG_LEVEL_WARNING, "Closing the record of shard %s: %s", off.shard, cause);
     sync_entry_learn(c, sync_entry_find(c, off.shard), &off);
-    sync_record_refresh(c, &off);
+    for (uint32_t i = 0; i < c->node_count; i++)
+        if (c->nodes[i] != c->self)
+            sync_record_show(c, c->nodes[i], &off);
+}
+
+void sync_on_forgotten(struct cluster *c, const struct cluster_node *n)
+{
+    const struct sync_record *record = cluster_sync_record(c, n->shard_id);
+    if (!sync_record_is_lenient(record) || !sync_record_has_slots(record))
+        return;
+    for (uint32_t i = 0; i < c->node_count; i++) {
+        const struct cluster_node *other = c->nodes[i];
+        if (other != n &&
+            (node_in_shard(other, record->shard) || sync_record_member(record, other->id)))
+            return;
+    }
+    sync_record_void(c, record, "the operator has forgotten all its nodes");
 }
 
 bool sync_record_has_working_member(const struct cluster *c, const struct sync_record *record)
@@ -156,8 +172,23 @@ bool sync_record_has_working_member(const struct cluster *c, const struct sync_r
     return false;
 }
 
+static bool lack_majority(const struct cluster *c, const struct sync_witnesses *witnesses)
+{
+    uint32_t usable = witnesses->count;
+    for (uint32_t i = 0; i < witnesses->count; i++) {
+        const struct cluster_node *n = cluster_node_find(c, witnesses->ids[i]);
+        usable -= n && is_foreign(c, n, nullptr);
+    }
+    return witnesses->count > 0 && usable <= witnesses->count / 2;
+}
+
 void sync_mode_scan(struct cluster *c)
 {
+    /* Not even a closing record could be stored. */
+    const struct sync_record *own = sync_own_record(c);
+    if (sync_record_is_lenient(own) &&
+        (lack_majority(c, &own->witnesses) || lack_majority(c, &own->former)))
+        sync_record_void(c, own, "too many of its witnesses run slotwire 0.6.0");
     for (uint32_t i = 0; i < c->node_count; i++) {
         const struct cluster_node *n = c->nodes[i];
         if (!node_has_slots(n) || !is_foreign(c, n, nullptr) || !sync_node_works(n))

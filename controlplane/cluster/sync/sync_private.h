@@ -46,7 +46,7 @@ struct sync_record sync_record_voided(const struct sync_record *record);
 void sync_record_void(struct cluster *c, const struct sync_record *record, const char *cause);
 /* Returns true if a member is neither suspected nor another server, whatever its incarnation. */
 bool sync_record_has_working_member(const struct cluster *c, const struct sync_record *record);
-/* Ends the records of the shards that another server leads. */
+/* Ends the records of the shards that another server leads, or whose witnesses are rolled back. */
 void sync_mode_scan(struct cluster *c);
 
 /* ---- sync_resume.c ---- */
@@ -56,6 +56,9 @@ struct sync_position sync_copy_position(const struct cluster *c, const char *sha
 void sync_resume_advance(struct cluster *c);
 /* Returns true if the shard is to resume from this node's copy. */
 bool sync_resume_is_chosen(const struct cluster *c);
+/* Returns true if this primary has keys without a position, and no replica has reported any keys.
+ */
+bool sync_resume_may_seed(const struct cluster *c);
 /* Logs and counts that it has won a term for that. */
 void sync_resume_report(struct cluster *c);
 
@@ -192,6 +195,8 @@ bool sync_compare_is_behind(const struct cluster *c);
 /* ---- sync_election.c ---- */
 /* Makes a member replace a primary that is not one. */
 void sync_outsider_advance(struct cluster *c);
+/* Returns true if this replica's primary has recently asked to be replaced. */
+bool sync_primary_yields(const struct cluster *c);
 /* Returns true if this replica's primary cannot lead, because it is no member. */
 bool sync_follows_outsider(const struct cluster *c);
 /* Returns true if this node is a replica that must not take over by itself. */

@@ -103,12 +103,14 @@ bool sync_witnesses_have_majority(const struct cluster *c, const struct sync_wit
 }
 
 /* Safe for the same reason as a first record: a candidate's voters then include a node that has the
- * new one. A replica could miss the newest record, so it never does this. */
+ * new one. A replica could miss the newest record, so it does this only while that record's author
+ * asks to be replaced. */
 bool sync_witnesses_are_lost(struct cluster *c, const struct sync_record *record)
 {
     uint64_t *lost_us = &c->sync.witnesses_lost_us;
-    bool are_lost = node_is_primary(c->self) && !cluster_sync_is_strict(c) &&
-                    !cluster_voters_explicit(c) && sync_same_id(record->term.node, c->self->id) &&
+    bool is_informed = sync_same_id(record->term.node, cluster_shard_of(c->self)->id) &&
+                       (node_is_primary(c->self) || sync_primary_yields(c));
+    bool are_lost = is_informed && !cluster_sync_is_strict(c) && !cluster_voters_explicit(c) &&
                     !(sync_witnesses_reachable(c, &record->witnesses) &&
                       sync_witnesses_reachable(c, &record->former)) &&
                     cluster_is_quorum(c, is_reachable, NULL);

@@ -83,11 +83,17 @@ static bool is_empty(const struct sync_copy *copy)
     return copy->position.term == 0 && !(copy->flags & SYNC_HAS_KEYS);
 }
 
+/* Keys without a position, as from the file of another server, are preferred to no keys. */
+static bool is_seed_for(const struct sync_copy *a, const struct sync_copy *b)
+{
+    return a->position.term == 0 && a->flags & SYNC_HAS_KEYS && !(b->flags & SYNC_HAS_KEYS);
+}
+
 /* Returns a negative number, 0 or a positive number. */
 static int copy_compare(const struct sync_copy *a, const struct sync_copy *b)
 {
-    int order = sync_position_compare(a->position, b->position);
-    return order != 0 ? order : is_empty(b) - is_empty(a);
+    int order = is_seed_for(a, b) - is_seed_for(b, a);
+    return order != 0 ? order : sync_position_compare(a->position, b->position);
 }
 
 /* Among equal copies the primary keeps its role. */
@@ -106,7 +112,7 @@ static const char *answer_obstacle(const struct cluster *c, const struct cluster
     int order = copy_compare(theirs, ours);
     if (theirs->flags & SYNC_LOADING)
         return "another node of the shard is loading its data";
-    if (theirs->flags & SYNC_LISTED)
+    if (theirs->flags & SYNC_LISTED && !(node_is_primary(c->self) && is_seed_for(ours, theirs)))
         return "a member of the in-sync set has all acknowledged writes, and takes over";
     if (theirs->flags & SYNC_STANDING && (order > 0 || (order == 0 && wins_tie(c, n))))
         return "another node of the shard has a more complete copy, and takes over";
@@ -207,6 +213,16 @@ bool sync_resume_is_chosen(const struct cluster *c)
     return record && is_of_record(&c->sync.resume, record) && !c->sync.resume.obstacle;
 }
 
+bool sync_resume_may_seed(const struct cluster *c)
+{
+    const struct sync_copy ours = own_copy(c, c->self->shard_id), none = {0};
+    const struct cluster_node *n;
+    bool may_seed = c->sync.resume.round != 0 && is_seed_for(&ours, &none);
+    for (uint32_t i = 0; may_seed && (n = cluster_replica_next(c, c->self, &i));)
+        may_seed = n->sync.copy.round != c->sync.resume.round || is_seed_for(&ours, &n->sync.copy);
+    return may_seed;
+}
+
 void sync_resume_advance(struct cluster *c)
 {
     struct sync_resume *r = &c->sync.resume;
@@ -225,8 +241,13 @@ void sync_resume_advance(struct cluster *c)
         queries_send(c, record);
     sync_due(c, r->query_us);
     /* The operator's data counts unless another node has led the shard since. */
-    bool is_appointed = c->sync.appointed && node_is_primary(c->self) &&
-                        sync_same_id(record->term.node, c->self->id);
+    bool has_led = node_is_primary(c->self) && sync_same_id(record->term.node, c->self->id);
+    struct sync_entry *e = sync_entry_find(c, record->shard);
+    if (has_led && c->sync.appointed && e->stored.appointed_term != record->term.number) {
+        e->stored.appointed_term = record->term.number;
+        cluster_persist_soon(c);
+    }
+    bool is_appointed = has_led && e->stored.appointed_term == record->term.number;
     r->obstacle = is_appointed ? nullptr : obstacle_find(c, record);
     /* Such a primary cannot report its position, and may have writes that this copy lacks. */
     const struct cluster_node *primary = c->self->primary;
@@ -240,7 +261,8 @@ void sync_resume_report(struct cluster *c)
     bool has_others = false;
     for (uint32_t i = 0; i < c->node_count; i++)
         has_others |= has_copy(c, sync_own_record(c), c->nodes[i]);
-    if (!has_others || c->sync.appointed)
+    const struct sync_register *own = &sync_entry_find(c, c->self->shard_id)->stored;
+    if (!has_others || own->appointed_term == own->record.term.number)
         return;
     const struct sync_position at = sync_copy_position(c, c->self->shard_id);
     c->sync.counts.resumes++;

@@ -14,7 +14,7 @@ void sync_transfer_command(struct cluster *c, unsigned slot, const struct cluste
 {
     struct sync_transfer *t = &c->sync.transfer;
     bool was_ours = cluster_slot_node(c, slot) == c->self, is_ours = n == c->self;
-    if (was_ours == is_ours || c->sync.entry_count == 0 || cluster_sync_is_strict(c))
+    if (was_ours == is_ours || cluster_sync_is_strict(c))
         return;
     bus_slot_set(t->released, slot, was_ours);
     bus_slot_set(t->assigned, slot, is_ours);
@@ -110,13 +110,6 @@ void sync_seize_take(struct cluster *c, struct cluster_node *sender, const struc
         bus_slot_set(c->sync.transfer.released, slot, true);
         transfer_prolong(c);
     }
-}
-
-void sync_transfer_reclaim(struct cluster *c, const char *shard, const uint8_t *slots)
-{
-    const struct sync_record *record = cluster_sync_record(c, shard);
-    if (sync_record_is_lenient(record) && slots_common(record->slots, slots) < SLOTS)
-        sync_record_void(c, record, "the operator has forgotten its nodes");
 }
 
 /* ---- the slots of a replaced primary ---- */

@@ -22,9 +22,6 @@ void sync_transfer_moving(const struct cluster *c, uint8_t *slots);
 bool sync_transfer_is_ready(const struct cluster *c, const uint8_t *slots);
 /* Returns true if a seizure waits for its owner's record. */
 bool sync_transfer_seizes(const struct cluster *c, unsigned slot);
-/* The operator has forgotten a shard to which these slots may have moved. Closes its record if that
- * lists any of them. */
-void sync_transfer_reclaim(struct cluster *c, const char *shard, const uint8_t *slots);
 /* This primary is about to follow its successor, which should take the slots that it still has. */
 void sync_transfer_bequeath(struct cluster *c, const struct cluster_node *successor);
 void sync_transfer_advance(struct cluster *c);

@@ -6,8 +6,9 @@ import contextlib
 import time
 
 from tests.lib import partition
-from tests.lib.cluster import expect, key_slot, ok, within
-from tests.lib.sites import EPOCHS_ONLY, await_reply, is_primary, run_cases
+from tests.lib.cluster import expect, key_slot, ok, promote, within
+from tests.lib.resp import Error
+from tests.lib.sites import EPOCHS_ONLY, NODES, await_reply, boot, is_primary, run_cases
 from tests.lib.standby import clusters
 from tests.lib.stock import info_fields
 from tests.lib.sync import await_in_sync, await_status, status
@@ -141,11 +142,12 @@ def site_loses_power():
     for behind in 0, 3:
         cluster, primary, replica = shard(*EVERYSEC)
         ahead = cluster.nodes[3 - behind]
-        cluster.nodes[behind].lab("hang_syncs")
         value, _ = increment(primary, 20)
         time.sleep(2.5)
         power_cut(*cluster.nodes)
-        cluster.nodes[behind].lab("free_disk")
+        log = max(cluster.nodes[behind].file("appendonlydir").glob("*.incr.aof"))
+        content = log.read_bytes()
+        log.write_bytes(content[:content.rindex(b"*2\r\n$4\r\nINCR")])
         for node in cluster.nodes:
             if node is not ahead:
                 node.start()
@@ -178,14 +180,125 @@ def bounded_wait():
     expect("the report", resumes(replica), 1)
 
 
+def interrupted_resync():
+    """A replica's old data counts until the new data has arrived."""
+    _, primary, replica = shard("repl-backlog-size 16kb", "repl-diskless-load swapdb", "repl-sync-by-slot no")
+    increment(primary, 1)
+    ok(primary, "SAVE")
+    value, _ = increment(primary, 20)
+    with cut(primary, replica):
+        replica.call("CLIENT", "KILL", "TYPE", "master")
+        primary.call("CLIENT", "KILL", "TYPE", "replica")
+        primary.pipeline([["SET", "{b}%d" % n, "x" * 10000] for n in range(300)])
+        ok(primary, "CONFIG", "SET", "rdb-key-save-delay", 100000)
+    await_reply(replica, b"master_sync_in_progress:1", "INFO", "replication")
+    power_cut(primary)
+    primary.start()
+    expect("the copy that resumes", await_value([primary, replica], value), replica)
+
+
+def foreign_file():
+    """Keys without a position are preferred to a copy without keys."""
+    donor, = clusters((1, 0))
+    ok(donor.nodes[0], "SET", KEY, 7)
+    ok(donor.nodes[0], "SAVE")
+    content = donor.nodes[0].file("dump.rdb").read_bytes()
+    cluster, primary, _ = shard("save 3600 1")
+    for node in cluster.nodes:
+        node.stop()
+    primary.file("dump.rdb").write_bytes(content)
+    for node in cluster.nodes:
+        node.start()
+    await_value([primary], 7)
+
+
+def restore_with_restart():
+    cluster, primary, _ = shard("save 3600 1")
+    value, _ = increment(primary, 5)
+    ok(primary, "SAVE")
+    backup = primary.file("dump.rdb").read_bytes()
+    increment(primary, 5)
+    for node in cluster.nodes:
+        node.stop()
+    primary.file("dump.rdb.restore").write_bytes(backup)
+    primary.start()
+    time.sleep(1)
+    primary.stop()
+    for node in cluster.nodes:
+        node.start()
+    await_value([primary], value)
+
+
+def replaced_shard():
+    """The new primary gets the slots before it knows the cluster."""
+    cluster, = clusters((3, 0))
+    lost, *others = cluster.nodes
+    await_in_sync(lost, 0)
+    lost_id, new = lost.id(), NODES[3]
+    lost.kill()
+    for node in others:
+        await_reply(node, b"master,fail", "CLUSTER", "NODES")
+    for node in others:
+        node.call("CLUSTER", "FORGET", lost_id)  # it may have heard that from the other one
+    boot(new)
+    ok(new, "CLUSTER", "ADDSLOTSRANGE", 0, 5460)
+    time.sleep(5)
+    ok(new, "CLUSTER", "MEET", others[0].host, others[0].port)
+    await_reply(new, b"OK", "SET", KEY, 1)
+    await_in_sync(new, 0)
+
+
+def reads_when_down():
+    cluster, primary, _ = shard("cluster-allow-reads-when-down yes")
+    value, _ = increment(primary, 5)
+    others = [node.number for node in cluster.nodes[1:]]
+    with partition.dropping("cut", [([primary.number], others), (others, [primary.number])]):
+        await_reply(primary, b"cluster_state:fail", "CLUSTER", "INFO")
+        time.sleep(0.5)
+        await_value([primary], value)
+        for write in ("INCR", KEY), ("FLUSHALL",):
+            expect("%s is rejected" % write[0], isinstance(primary.call(*write), Error), True)
+    await_value(cluster.nodes[::3], value)
+
+
+def change_version(nodes, is_old):
+    for node in nodes:
+        node.stop()
+        node.append("slotwire.conf", "debug-cluster-epochs-only " + ("yes" if is_old else "no"))
+    for node in nodes:
+        node.start()
+
+
+def record_from_before_a_rollback():
+    cluster, first, second = shard(*EVERYSEC)
+    for node in second, first:  # more terms than the shard will have afterwards
+        promote(node)
+        await_in_sync(node, 1)
+    value, _ = increment(first, 1)
+    second.stop()
+    for is_old in True, False:
+        change_version([node for node in cluster.nodes if node is not second], is_old)
+        await_value([first], value)
+        value, _ = increment(first, 5)
+    second.start()
+    await_in_sync(first, 1)
+    await_value([first], value)
+
+
+def witnesses_roll_back():
+    cluster, primary, replica = shard(*EVERYSEC)
+    value, _ = increment(primary, 5)
+    change_version([*cluster.nodes[1:3], *cluster.nodes[4:], replica], is_old=True)
+    await_status(primary, enabled=0, unavailable=1)
+    await_value([primary], value)
+
+
 def upgrade_and_rollback():
     cluster, = clusters((3, 1, *EVERYSEC, EPOCHS_ONLY))
     value, _ = increment(cluster.nodes[0], 5)
 
     def restart(node, is_old):
-        node.stop()
-        node.append("slotwire.conf", "debug-cluster-epochs-only " + ("yes" if is_old else "no"))
-        node.start()
+        change_version([node], is_old)
         return await_value(cluster.nodes[::3], value)
 
     for node in reversed(cluster.nodes):
@@ -224,4 +337,6 @@ def forced_failover():
 
 
 run_cases(outdated_replica, all_processes_crash, failed_replica, flapping_replica, unelectable_replica, eviction,
-          site_loses_power, no_files, bounded_wait, upgrade_and_rollback, target_without_replicas, forced_failover)
+          site_loses_power, no_files, bounded_wait, interrupted_resync, foreign_file, restore_with_restart,
+          replaced_shard, reads_when_down, record_from_before_a_rollback, witnesses_roll_back, upgrade_and_rollback,
+          target_without_replicas, forced_failover)
