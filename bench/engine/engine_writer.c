@@ -53,7 +53,8 @@ void engine_writer_start(struct node *node, const char *dir)
 {
     struct aof *a = node->persistence->aof;
     char error[AOF_ERROR_SIZE] = "";
-    if (chdir(dir) != 0 || !aof_open(a, config_get(), error) || !aof_start(a, node, &(struct copy_cursor){0}))
+    if (chdir(dir) != 0 || !aof_open(a, config_get(), error) ||
+        !aof_start(a, node, &(struct copy_cursor){0}))
         die(error[0] != '\0' ? error : strerror(errno));
     writer.node = node;
     CHECK(sem_init(&writer.paused, 0, 0) == 0 && sem_init(&writer.resumed, 0, 0) == 0);

@@ -42,11 +42,11 @@ struct primary_link {
     /* The payload comes on a second connection, which control hands over first
      * (replication/replica/dual_channel.h). */
     bool dual;
-    enum json_module module; /* with full: its rules apply from the payload on */
-    uint32_t json_version;   /* of JSON_MODULE_REDIS */
-    void *dual_state;        /* the lcore's, between the two */
-    bool file;               /* the stream is an append-only file of this node */
-    bool foreign_file;       /* with file: another server has begun that AOF */
+    enum json_module module;    /* with full: its rules apply from the payload on */
+    uint32_t json_version;      /* of JSON_MODULE_REDIS */
+    void *dual_state;           /* the lcore's, between the two */
+    bool file;                  /* the stream is an append-only file of this node */
+    bool foreign_file;          /* with file: another server has begun that AOF */
     struct copy_cursor *cursor; /* with file: the lcore passes the annotations to it */
     bool payload; /* it is the commands of a resync by slot: only changes to keys, all of which
                      succeed */

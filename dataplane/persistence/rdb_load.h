@@ -86,13 +86,13 @@ struct rdb_load_info {
     int64_t repl_offset;       /* -1: none that one could go on from */
     int64_t repl_database;     /* that its primary's stream is in; -1: none */
     struct copy_position copy;
-    char writer[32];           /* the server's version; empty: unknown */
-    bool is_aof_base;          /* marked as such, which only Redis and Valkey do */
-    bool is_partial;           /* it has RDB_PARTIAL_AUX */
-    int64_t written_s;         /* Unix time; 0: unknown */
-    int64_t used_mem;          /* of the server at that time; 0: unknown */
-    uint64_t keys, expired;    /* stored or found good; left out */
-    uint64_t empty;            /* aggregates without elements, which old versions wrote; left out */
+    char writer[32];        /* the server's version; empty: unknown */
+    bool is_aof_base;       /* marked as such, which only Redis and Valkey do */
+    bool is_partial;        /* it has RDB_PARTIAL_AUX */
+    int64_t written_s;      /* Unix time; 0: unknown */
+    int64_t used_mem;       /* of the server at that time; 0: unknown */
+    uint64_t keys, expired; /* stored or found good; left out */
+    uint64_t empty;         /* aggregates without elements, which old versions wrote; left out */
     struct function_library *functions; /* in their order */
     struct saved_script *scripts;
     struct slot_move *moves; /* with options.followed: the primary's atomic slot migrations */

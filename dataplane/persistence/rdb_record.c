@@ -114,7 +114,8 @@ void rdb_record_state(struct worker *w, struct rdb_writer *out, const char *repl
     char text[COPY_TEXT_SIZE];
     struct copy_position position = copy_tracker_get(&node->repl.copy, log_end);
     if (position.label != 0)
-        rdb_record_aux(out, COPY_POSITION_AUX, (const char *)copy_position_print(position, text).data);
+        rdb_record_aux(out, COPY_POSITION_AUX,
+                       (const char *)copy_position_print(position, text).data);
     aux_number(out, "aof-base", 0);
     site_write(out, &node->persistence->site);
     slot_moves_each_import(&node->persistence->moves,

@@ -14,12 +14,12 @@ struct operation {
     bool appends;
     bool is_plain_read; /* outside a script or transaction */
     enum result result;
-    size_t length;  /* of the list afterwards */
-    unsigned value; /* the last of that list */
+    size_t length;    /* of the list afterwards */
+    unsigned value;   /* the last of that list */
     unsigned members; /* a bit for each node of the in-sync set at the reply */
-    bool confirmed; /* by WAIT, for every replica */
-    bool settled;   /* a check has found it on every copy */
-    bool forgiven;  /* it precedes a loss that was allowed */
+    bool confirmed;   /* by WAIT, for every replica */
+    bool settled;     /* a check has found it on every copy */
+    bool forgiven;    /* it precedes a loss that was allowed */
 };
 
 /* A list is a text with DIGITS characters for each value. */

@@ -50,8 +50,7 @@ static void resign(struct cluster *c)
     if (!c->replication.disk_fails || c->now_us - *resigned_us < RESIGN_REPEAT_US)
         return;
     const struct cluster_node *successor = election_successor(c);
-    if (!successor ||
-        (cluster_sync_on(c) ? !sync_is_member(c, successor) : successor->offset == 0))
+    if (!successor || (cluster_sync_on(c) ? !sync_is_member(c, successor) : successor->offset == 0))
         return;
     if (*resigned_us == 0)
         cluster_log(c, LOG_LEVEL_WARNING,

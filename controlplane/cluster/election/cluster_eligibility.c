@@ -111,8 +111,8 @@ static void write_report(const struct cluster *c, struct readiness *r)
 {
     const struct sync_record *record = sync_own_record(c);
     uint32_t in_sync = c->config.sync_replication == SYNC_MODE_YES ? c->config.min_sync_replicas
-                       : record                   ? record->minimum
-                                                  : 0;
+                       : record                                    ? record->minimum
+                                                                   : 0;
     uint32_t online = c->config.min_replicas_to_write;
     r->write_replicas = in_sync > online ? in_sync : online;
     r->write_obstacle = c->env.write_obstacle ? c->env.write_obstacle(c->env.ctx) : NULL;

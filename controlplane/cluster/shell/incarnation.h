@@ -69,7 +69,7 @@ struct incarnation_data {
     bool aof, aof_always;
     uint64_t aof_position, aof_loaded_position; /* as in struct data_files */
     uint64_t aof_offset; /* the replication offset at the AOF's end; 0: unknown */
-    const char *replid;                         /* of the RDB file or resume point; "": none */
+    const char *replid;  /* of the RDB file or resume point; "": none */
     int64_t offset;
 };
 

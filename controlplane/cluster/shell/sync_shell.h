@@ -14,15 +14,15 @@ struct cluster_shell;
 
 struct sync_shell {
     struct incarnation incarnation;
-    bool started;             /* the data of the previous run has been loaded */
-    bool is_spoilt;           /* a replica: it needs a full resync before it gets an incarnation */
-    bool may_differ;          /* the same with sync-replication yes, because it was writable */
-    bool resync_requested;    /* because of that */
-    uint64_t held_until_us;   /* it does not ask for a resync again before then */
-    bool resync_denied;       /* a replica: it waits to be removed from the set */
-    uint64_t leaves_until_us; /* the same, before a shutdown; 0: it does not */
-    bool shuts_down;          /* it joins no set, even if it becomes a replica meanwhile */
-    bool inherited;           /* sync-replication yes was set by the shell, not by the operator */
+    bool started;              /* the data of the previous run has been loaded */
+    bool is_spoilt;            /* a replica: it needs a full resync before it gets an incarnation */
+    bool may_differ;           /* the same with sync-replication yes, because it was writable */
+    bool resync_requested;     /* because of that */
+    uint64_t held_until_us;    /* it does not ask for a resync again before then */
+    bool resync_denied;        /* a replica: it waits to be removed from the set */
+    uint64_t leaves_until_us;  /* the same, before a shutdown; 0: it does not */
+    bool shuts_down;           /* it joins no set, even if it becomes a replica meanwhile */
+    bool inherited;            /* sync-replication yes was set by the shell, not by the operator */
     enum sync_mode configured; /* meanwhile: the directive's own value */
     bool switch_off;
     bool was_strict;       /* the record, at the last review */

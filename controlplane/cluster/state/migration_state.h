@@ -138,7 +138,7 @@ struct slot_jobs {
     uint32_t count, active_count;
     uint64_t last_id;
     uint64_t version; /* counts the changes of their states */
-    uint64_t due_us; /* of the next TICK that jobs or handovers need; 0: none */
+    uint64_t due_us;  /* of the next TICK that jobs or handovers need; 0: none */
 };
 
 /* ---- open_slots.h ---- */

@@ -4,7 +4,7 @@
  * than that margin, and that the time of a FRAME event does not precede the message's arrival. */
 #include "sync_private.h"
 
-#define DRIFT_PART 20 /* of the length: the margin */
+#define DRIFT_PART 20      /* of the length: the margin */
 #define RENEWAL_PERCENT 40 /* of the length: the interval */
 #define DETOUR_INTERVAL_US (50 * MS)
 #define OPENING_INTERVAL_US (10 * MS)

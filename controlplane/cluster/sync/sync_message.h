@@ -26,7 +26,7 @@ struct sync_message {
     uint32_t wait_count;
     uint64_t wait_set[SYNC_REPLICAS_MAX];
     struct sync_position position; /* LEASE: where the term began; COPY: of the sender */
-    struct sync_record record; /* term.number 0: none; otherwise of the same shard */
+    struct sync_record record;     /* term.number 0: none; otherwise of the same shard */
 };
 
 /* Returns false if the type is not one of these or the payload is invalid. */

@@ -33,7 +33,8 @@ static void every_shard_is_protected_by_default(void **state)
         assert_true(holds(i) && !test_net_view(net, i)->sync.strict);
         assert_int_equal(status(i + 3).state, SYNC_STATE_IN_SYNC);
         assert_true(disk_has(i, "vars shard-register"));
-        assert_false(disk_has(i, "sync-register"));
+        /* 0.6.0 must see no record that is on. */
+        assert_true(disk_has(i, "sync-register") && disk_has(i, ":off:") && !disk_has(i, ":on:"));
     }
 }
 

@@ -3,8 +3,8 @@
  *
  * A shard's record lists its slots, and overrides the config epochs:
  *
- *  - A slot leaves a record by a fenced handover (slot_handover.h), when the record is closed, or by
- *    CLUSTER SYNC ACCEPT-LOSS. Without sync-replication yes, sync_transfer.h has further ways.
+ *  - A slot leaves a record by a fenced handover (slot_handover.h), when the record is closed, or
+ * by CLUSTER SYNC ACCEPT-LOSS. Without sync-replication yes, sync_transfer.h has further ways.
  *  - A node ignores a claim for a listed slot unless the claimant's record lists it too. The shard
  *    itself ignores it unless it has fenced the slot.
  *  - The primary with the term takes every listed slot, with a new epoch if necessary.

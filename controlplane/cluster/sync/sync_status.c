@@ -129,10 +129,10 @@ bool cluster_sync_may_drop(const struct cluster *c)
 {
     const struct sync_follow *f = &c->sync.follow;
     /* A node that has never had this shard's data need not wait for a LEASE. */
-    bool is_new = !cluster_sync_is_strict(c) && !sync_may_be_member(c, c->self->shard_id) &&
-                  sync_copy_position(c, c->self->shard_id).term == 0 && f->heard_us == 0 &&
-                  (c->sync.left_incarnation == c->sync.incarnation ||
-                   c->env.key_count(c->env.ctx) == 0);
+    bool is_new =
+        !cluster_sync_is_strict(c) && !sync_may_be_member(c, c->self->shard_id) &&
+        sync_copy_position(c, c->self->shard_id).term == 0 && f->heard_us == 0 &&
+        (c->sync.left_incarnation == c->sync.incarnation || c->env.key_count(c->env.ctx) == 0);
     if (cluster_sync_on(c) && !is_new) {
         const struct sync_entry *e = sync_entry_find(c, c->self->shard_id);
         if (!f->unlisted || sync_term_compare(&f->term, sync_entry_term(e)) < 0)

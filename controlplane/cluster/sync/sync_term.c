@@ -111,10 +111,9 @@ static bool electorate_decide(struct cluster *c, const struct sync_record *recor
     s->few_voters = !record && !sync_voters_suffice(c);
     if (s->few_voters || (!record && !shard_id_separate(c)))
         return false;
-    s->new_witnesses =
-        !record || sync_witnesses_are_lost(c, record) ||
-        (sync_accepts_loss(c) && !(sync_witnesses_reachable(c, &record->witnesses) &&
-                                   sync_witnesses_reachable(c, &record->former)));
+    s->new_witnesses = !record || sync_witnesses_are_lost(c, record) ||
+                       (sync_accepts_loss(c) && !(sync_witnesses_reachable(c, &record->witnesses) &&
+                                                  sync_witnesses_reachable(c, &record->former)));
     s->first = s->new_witnesses || (s->first && sync_same_id(record->term.node, c->self->id));
     if (!s->new_witnesses)
         return true;

@@ -13,11 +13,12 @@ static const char *const uneven[PLACES] = {"A", "B", "C", "a", "a2", "b", "N"};
 static const char *const site[PLACES] = {"A", "B", "a", "b", "b2", "X", "N"};
 #define SITE_VOTERS (1 << 0 | 1 << 2 | 1 << 5) /* A, a and X */
 
-#define IN_EACH_MODE(nodes, shards, voters)                       \
-    {#nodes, nodes, shards, voters, MODE_AUTO},                   \
-        {#nodes "/sync", nodes, shards, voters, MODE_YES},        \
-        {#nodes "/async", nodes, shards, voters, MODE_NO},        \
-        {#nodes "/epochs", nodes, shards, voters, MODE_EPOCHS}
+#define IN_EACH_MODE(nodes, shards, voters)                                                        \
+    {#nodes, nodes, shards, voters, MODE_AUTO}, {#nodes "/sync", nodes, shards, voters, MODE_YES}, \
+        {#nodes "/async", nodes, shards, voters, MODE_NO},                                         \
+    {                                                                                              \
+        #nodes "/epochs", nodes, shards, voters, MODE_EPOCHS                                       \
+    }
 
 const struct layout layouts[LAYOUTS] = {
     IN_EACH_MODE(pairs, 3, 0),

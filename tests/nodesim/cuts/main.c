@@ -51,7 +51,7 @@ static struct {
 static struct totals {
     struct outcome outcome;
     uint64_t cases, failed;
-} * totals;
+} *totals;
 
 static struct text selected; /* struct cut_case, all of one layout */
 #define selected_cases ((struct cut_case *)selected.data)

@@ -238,7 +238,8 @@ static bool migration_is_possible(unsigned source, unsigned target)
     return is_possible;
 }
 
-/* Returns true if a target without sync-replication yes has replicas, but reaches no other node of its shard. */
+/* Returns true if a target without sync-replication yes has replicas, but reaches no other node of
+ * its shard. */
 static bool target_is_alone(unsigned target)
 {
     bool has_replica = false, reaches_member = newcomer_shard == shard_of[target];
