@@ -483,9 +483,9 @@ static bool read_register(struct reader *r, struct slice value)
     for (uint32_t i = 0; i < count; i++) {
         if (strcmp(conf->registers[i].shard, added->shard) != 0)
             continue;
-        bool is_for_rollback = sync_record_is_lenient(&conf->registers[i].record) &&
-                               added->record.term.number != 0 && !added->record.on;
-        return is_for_rollback || refuse(r, "duplicate sync-register entry for a shard");
+        conf->registers[i].is_own = sync_record_is_lenient(&conf->registers[i].record) &&
+                                    added->record.term.number != 0 && !added->record.on;
+        return conf->registers[i].is_own || refuse(r, "duplicate sync-register entry for a shard");
     }
     conf->register_count++;
     return true;

@@ -161,6 +161,11 @@ void nodes_conf_print_register(struct text *out, const struct sync_register *sto
         text_printf(out, "\nvars %s-listed %llu", prefix, (unsigned long long)stored->listed_as);
     if (stored->appointed_term != 0 && stored->appointed_term == stored->record.term.number)
         text_printf(out, "\nvars shard-appointed %llu", (unsigned long long)stored->appointed_term);
+    if (stored->is_own && sync_record_is_lenient(&stored->record)) {
+        const struct sync_register closed = sync_register_for_rollback(stored);
+        text_printf(out, "\nvars sync-register ");
+        sync_register_print(out, &closed);
+    }
     text_printf(out, "\n");
 }
 

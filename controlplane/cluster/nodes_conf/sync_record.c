@@ -39,6 +39,23 @@ bool sync_record_is_lenient(const struct sync_record *record)
     return record && record->on && record->mode != SYNC_MODE_YES;
 }
 
+struct sync_record sync_record_voided(const struct sync_record *record)
+{
+    struct sync_record off = *record;
+    off.version = SYNC_COUNTER_LIMIT - 1;
+    off.on = off.closing = false;
+    return off;
+}
+
+struct sync_register sync_register_for_rollback(const struct sync_register *stored)
+{
+    struct sync_register closed = {.promised = stored->promised,
+                                   .record = sync_record_voided(&stored->record)};
+    memcpy(closed.shard, stored->shard, sizeof(closed.shard));
+    closed.record.has_holdings = false;
+    return closed;
+}
+
 const struct sync_member *sync_record_member(const struct sync_record *record, const char *id)
 {
     for (uint32_t i = 0; i < record->member_count; i++)

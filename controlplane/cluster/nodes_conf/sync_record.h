@@ -76,6 +76,7 @@ struct sync_register {
     struct sync_record record; /* term.number 0: none */
     /* This node's incarnation in an earlier record or a wait set; 0 once a LEASE has refuted that.
      * The record may omit it, but be on a minority only, or a later one may not have arrived. */
+    bool is_own; /* only in a file: it is followed by sync_register_for_rollback() if lenient */
     uint64_t appointed_term; /* after which the operator has replaced this primary's data, or 0 */
     uint64_t listed_as;
 };
@@ -84,6 +85,12 @@ struct sync_register {
 int sync_term_compare(const struct sync_term *a, const struct sync_term *b);
 int sync_record_compare(const struct sync_record *a, const struct sync_record *b);
 int sync_position_compare(struct sync_position a, struct sync_position b);
+
+/* Returns the record that is off, and follows all others of this record's term. */
+struct sync_record sync_record_voided(const struct sync_record *record);
+/* Returns what release 0.6.0 keeps of its own shard's lenient record. After a rollback and another
+ * upgrade, the terms therefore continue, and a node that was down cannot revive its record. */
+struct sync_register sync_register_for_rollback(const struct sync_register *stored);
 
 /* Returns the member with this node ID, or NULL. */
 const struct sync_member *sync_record_member(const struct sync_record *record, const char *id);

@@ -130,14 +130,6 @@ void sync_mode_draft(const struct cluster *c, struct sync_record *next)
         next->minimum = c->config.min_sync_replicas;
 }
 
-struct sync_record sync_record_voided(const struct sync_record *record)
-{
-    struct sync_record off = *record;
-    off.version = SYNC_COUNTER_LIMIT - 1;
-    off.on = off.closing = false;
-    return off;
-}
-
 void sync_record_void(struct cluster *c, const struct sync_record *record, const char *cause)
 {
     const struct sync_record off = sync_record_voided(record);

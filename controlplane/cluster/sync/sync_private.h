@@ -40,8 +40,6 @@ bool sync_node_may_witness(const struct cluster *c, const struct cluster_node *n
 void sync_mode_review(struct cluster *c);
 /* Sets the mode, the minimum and `closing` in a copy of the stored record. */
 void sync_mode_draft(const struct cluster *c, struct sync_record *next);
-/* Returns the record that is off, and follows all others of this record's term. */
-struct sync_record sync_record_voided(const struct sync_record *record);
 /* Ends the record of a shard whose primary cannot do that. A later term overrides this. */
 void sync_record_void(struct cluster *c, const struct sync_record *record, const char *cause);
 /* Returns true if a member is neither suspected nor another server, whatever its incarnation. */

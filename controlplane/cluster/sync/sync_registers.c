@@ -136,17 +136,6 @@ void sync_entries_collect(struct cluster *c)
         sync_ownership_update(c);
 }
 
-/* Release 0.6.0 drops a lenient record, but keeps this one. After a rollback and another upgrade,
- * the terms therefore continue, and a node that was down meanwhile cannot revive its record. */
-static struct sync_register register_for_rollback(const struct sync_register *stored)
-{
-    struct sync_register closed = {.promised = stored->promised,
-                                   .record = sync_record_voided(&stored->record)};
-    memcpy(closed.shard, stored->shard, sizeof(closed.shard));
-    closed.record.has_holdings = false;
-    return closed;
-}
-
 void sync_load(struct cluster *c, const struct nodes_conf *saved)
 {
     for (uint32_t i = 0; i < saved->register_count && i < SYNC_REGISTERS_MAX; i++) {
@@ -156,7 +145,7 @@ void sync_load(struct cluster *c, const struct nodes_conf *saved)
             continue;
         struct sync_entry *e;
         MUST(e = sync_entry_get(c, stored->shard));
-        e->stored = is_dropped ? register_for_rollback(stored) : *stored;
+        e->stored = is_dropped ? sync_register_for_rollback(stored) : *stored;
     }
     c->sync.spread_generation = 1;
     sync_ownership_update(c);
@@ -164,13 +153,11 @@ void sync_load(struct cluster *c, const struct nodes_conf *saved)
 
 void sync_save(const struct cluster *c, struct text *text)
 {
-    for (uint32_t i = 0; i < c->sync.entry_count; i++)
+    for (uint32_t i = 0; i < c->sync.entry_count; i++) {
+        struct sync_register stored = c->sync.entries[i]->stored;
+        stored.is_own = sync_same_id(stored.shard, c->self->shard_id);
         if (sync_entry_term(c->sync.entries[i])->number != 0)
-            nodes_conf_print_register(text, &c->sync.entries[i]->stored);
-    if (sync_record_is_lenient(sync_own_record(c))) {
-        const struct sync_register closed =
-            register_for_rollback(&sync_entry_find(c, c->self->shard_id)->stored);
-        nodes_conf_print_register(text, &closed);
+            nodes_conf_print_register(text, &stored);
     }
 }
 
