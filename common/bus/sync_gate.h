@@ -20,6 +20,7 @@ enum sync_refusal {
     /* Writes. */
     SYNC_REFUSAL_FEW_REPLICAS, /* the set is smaller than min-sync-replicas */
     SYNC_REFUSAL_FEW_VOTERS,   /* the mode is wanted, but too few slotwire primaries can store it */
+    SYNC_REFUSAL_DOWN,         /* reads continue only by cluster-allow-reads-when-down */
     /* Reads and writes. */
     SYNC_REFUSAL_NO_TERM,    /* the voters have not confirmed this primary yet, or any more */
     SYNC_REFUSAL_NOT_MEMBER, /* this node may lack answered writes */

@@ -249,6 +249,10 @@ void manual_catch_up(struct cluster *c)
 {
     struct election *e = &c->election;
     outsider_force(c);
+    /* Only the record has shown that this replica has all writes of its working primary. */
+    bool is_replacement = e->manual == MANUAL_READY && !e->manual_by_force && !e->manual_asked;
+    if (is_replacement && !cluster_sync_on(c))
+        manual_end(c);
     pause_request(c);
     if (e->manual != MANUAL_CATCHING || !c->replication.synced ||
         c->replication.offset != e->manual_offset ||

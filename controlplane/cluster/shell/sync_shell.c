@@ -1,6 +1,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 #include "clock.h"
 #include "cluster_admin.h"
@@ -58,6 +59,7 @@ void sync_shell_standing(const struct cluster_shell *s, struct cluster_replicati
     bool serves_empty = config_get()->empty_primary_restart != 0;
     standing->appointed =
         s->sync.appointed || (serves_empty && s->host.key_count(s->host.arg) == 0);
+    standing->file_is_placed = s->sync.file_is_placed;
     standing->started = s->sync.started;
     standing->graceful = inc->graceful;
     standing->files_touched = inc->touched;
@@ -380,8 +382,19 @@ void sync_shell_round(struct cluster_shell *s, uint64_t now_us)
 
 /* ---- life ---- */
 
+/* A snapshot of this node that lacks a position is older than the first record in nodes.conf. */
+static bool rdb_is_newer_than_conf(const struct config *config)
+{
+    struct stat rdb, conf;
+    if (stat(config->db_filename, &rdb) != 0 || stat(config->cluster_config_file, &conf) != 0)
+        return false;
+    return rdb.st_mtim.tv_sec != conf.st_mtim.tv_sec ? rdb.st_mtim.tv_sec > conf.st_mtim.tv_sec
+                                                     : rdb.st_mtim.tv_nsec > conf.st_mtim.tv_nsec;
+}
+
 void sync_shell_init(struct cluster_shell *s)
 {
+    s->sync.file_is_placed = rdb_is_newer_than_conf(config_get());
     incarnation_init(&s->sync.incarnation, config_get());
     snprintf(s->sync.dir, sizeof(s->sync.dir), "%s", config_get()->dir);
 }

@@ -26,6 +26,7 @@ struct sync_shell {
     enum sync_mode configured; /* meanwhile: the directive's own value */
     bool switch_off;
     bool was_strict;       /* the record, at the last review */
+    bool file_is_placed;   /* as in struct cluster_replication */
     bool appointed;        /* as in struct cluster_replication */
     uint64_t review_us;    /* of the next review */
     uint64_t view_version; /* at the last review */

@@ -181,12 +181,13 @@ struct cluster_replication {
     /* The replication offset that corresponds to loaded_progress; 0: unknown. */
     uint64_t loaded_offset;
     struct copy_position copy;
-    bool appointed;     /* the operator has replaced the data since this node last had a term */
-    bool started;       /* the load at startup has ended */
-    bool graceful;      /* the loaded AOF is unchanged since a graceful shutdown */
-    bool files_touched; /* another program has changed or replaced the files of that incarnation */
-    bool shuts_down;    /* a replica then starts no election */
-    bool disk_fails;    /* writes wait for an AOF that is full or hangs */
+    bool file_is_placed; /* at the start, the RDB file was newer than nodes.conf */
+    bool appointed;      /* the operator has replaced the data since this node last had a term */
+    bool started;        /* the load at startup has ended */
+    bool graceful;       /* the loaded AOF is unchanged since a graceful shutdown */
+    bool files_touched;  /* another program has changed or replaced the files of that incarnation */
+    bool shuts_down;     /* a replica then starts no election */
+    bool disk_fails;     /* writes wait for an AOF that is full or hangs */
 };
 
 /* CLUSTER without that word: argv[0] is the subcommand. KEYSLOT, COUNTKEYSINSLOT, GETKEYSINSLOT and

@@ -139,7 +139,7 @@ struct sync {
 
     /* From the last REPLICATION event. Unlike c->replication, they outlive a change of role. */
     uint64_t incarnation;
-    bool wants_resync, appointed;
+    bool wants_resync, appointed, file_is_placed;
     struct copy_position copy;
     struct sync_restart restart;
 

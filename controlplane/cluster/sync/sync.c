@@ -58,7 +58,7 @@ static void policy_update(struct cluster *c, enum sync_state state)
     struct sync_policy policy;
     memset(&policy, 0, sizeof(policy)); /* it is compared bytewise */
     policy.tenure = s->tenure;
-    policy.refusal = s->reads_freely ? SYNC_REFUSAL_FEW_REPLICAS : refusal_of(state);
+    policy.refusal = s->reads_freely ? SYNC_REFUSAL_DOWN : refusal_of(state);
     if (state == SYNC_STATE_FEW_VOTERS && may_be_replaced(c))
         policy.refusal = SYNC_REFUSAL_NO_TERM;
     policy.holds = holds_replies(c);
@@ -146,6 +146,7 @@ void sync_on_replication(struct cluster *c, const struct cluster_replication *re
     sync_restart_take(c, replication);
     c->sync.wants_resync = replication->wants_resync;
     c->sync.appointed = replication->appointed;
+    c->sync.file_is_placed = replication->file_is_placed;
     c->sync.copy = replication->copy;
 }
 

@@ -29,6 +29,7 @@ enum sync_flag {
     SYNC_LOADING = 1 << 10,    /* SPREAD_ACK, COPY: the sender has yet to load its files */
     SYNC_HAS_KEYS = 1 << 11,   /* COPY */
     SYNC_RESUMES = 1 << 12,    /* PREPARE: no member of the enclosed record has its data */
+    SYNC_SEEDS = 1 << 13,      /* COPY: sync_resume_may_seed() */
 };
 
 /* ---- sync.c: events ---- */

@@ -130,14 +130,19 @@ void sync_mode_draft(const struct cluster *c, struct sync_record *next)
         next->minimum = c->config.min_sync_replicas;
 }
 
+void sync_record_impose(struct cluster *c, const struct sync_record *record)
+{
+    sync_entry_learn(c, sync_entry_find(c, record->shard), record);
+    for (uint32_t i = 0; i < c->node_count; i++)
+        if (c->nodes[i] != c->self)
+            sync_record_show(c, c->nodes[i], record);
+}
+
 void sync_record_void(struct cluster *c, const struct sync_record *record, const char *cause)
 {
     const struct sync_record off = sync_record_voided(record);
     cluster_log(c, LOG_LEVEL_WARNING, "Closing the record of shard %s: %s", off.shard, cause);
-    sync_entry_learn(c, sync_entry_find(c, off.shard), &off);
-    for (uint32_t i = 0; i < c->node_count; i++)
-        if (c->nodes[i] != c->self)
-            sync_record_show(c, c->nodes[i], &off);
+    sync_record_impose(c, &off);
 }
 
 void sync_on_forgotten(struct cluster *c, const struct cluster_node *n)

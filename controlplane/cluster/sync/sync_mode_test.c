@@ -176,7 +176,7 @@ static void the_modes_follow_each_other_in_one_term(void **state)
         assert_int_equal(status(0).record->minimum, is_strict);
         assert_int_equal(holds(0), modes[i] != SYNC_MODE_NO);
         assert_int_equal(test_net_view(net, 0)->sync.strict, is_strict);
-        assert_int_equal(disk_has(1, "vars sync-register"), is_strict);
+        assert_int_equal(disk_has(1, ":on:"), is_strict);
     }
 }
 

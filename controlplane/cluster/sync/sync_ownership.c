@@ -222,12 +222,13 @@ bool sync_ownership_postpones(struct cluster *c, const struct cluster_node *prim
 
 bool sync_ownership_is_settled(const struct cluster *c, const struct handover_record *handover)
 {
-    const struct sync_record *stored = sync_leads(c) ? &c->sync.lead.stored : NULL;
+    const struct sync_record *stored = &c->sync.lead.stored;
+    bool leads = sync_leads(c);
     if (handover->state == HANDOVER_FENCED)
-        return !stored || slots_common(stored->slots, handover->slots) == SLOTS;
+        return !leads || slots_common(stored->slots, handover->slots) == SLOTS;
     const struct sync_record *source = cluster_sync_record(c, handover->peer_shard);
     SLOTS_EACH (slot, handover->slots) {
-        bool unlisted = stored && !bus_slot_get(stored->slots, slot);
+        bool unlisted = leads && !bus_slot_get(stored->slots, slot);
         if (cluster_slot_node(c, slot) == c->self && (unlisted || sync_record_lists(source, slot)))
             return false;
     }

@@ -40,6 +40,8 @@ bool sync_node_may_witness(const struct cluster *c, const struct cluster_node *n
 void sync_mode_review(struct cluster *c);
 /* Sets the mode, the minimum and `closing` in a copy of the stored record. */
 void sync_mode_draft(const struct cluster *c, struct sync_record *next);
+/* Stores a changed copy of a known record without a quorum, and sends it to all nodes. */
+void sync_record_impose(struct cluster *c, const struct sync_record *record);
 /* Ends the record of a shard whose primary cannot do that. A later term overrides this. */
 void sync_record_void(struct cluster *c, const struct sync_record *record, const char *cause);
 /* Returns true if a member is neither suspected nor another server, whatever its incarnation. */
@@ -54,8 +56,8 @@ struct sync_position sync_copy_position(const struct cluster *c, const char *sha
 void sync_resume_advance(struct cluster *c);
 /* Returns true if the shard is to resume from this node's copy. */
 bool sync_resume_is_chosen(const struct cluster *c);
-/* Returns true if this primary has keys without a position, and no replica has reported any keys.
- */
+/* Returns true if the operator has given this primary a file with keys but without a position, and
+ * no replica has reported any keys. That copy is then preferred to theirs. */
 bool sync_resume_may_seed(const struct cluster *c);
 /* Logs and counts that it has won a term for that. */
 void sync_resume_report(struct cluster *c);

@@ -47,7 +47,7 @@ struct sync_entry *sync_entry_get(struct cluster *c, const char *shard)
     memcpy(e->stored.shard, shard, BUS_NAME_SIZE);
     uint32_t at = entry_place(s, shard);
     memmove(entries + at + 1, entries + at, (s->entry_count++ - at) * sizeof(*entries));
-    entries[at] = e;
+    entries[at] = e; // NOLINT(*ArrayBound): entry_place() returns at most the former count
     return e;
 }
 

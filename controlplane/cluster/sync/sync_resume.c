@@ -40,6 +40,32 @@ struct sync_position sync_copy_position(const struct cluster *c, const char *sha
     return (struct sync_position){copy->label >> SHARD_TAG_BITS, copy->offset};
 }
 
+/* A node that has just moved here still has the keys of another shard. */
+static bool has_keys(const struct cluster *c, const struct sync_record *record)
+{
+    if (c->env.key_count(c->env.ctx) == 0)
+        return false;
+    if (!sync_record_has_slots(record))
+        return true;
+    SLOTS_EACH (slot, record->slots) {
+        if (c->env.slot_key_count(c->env.ctx, slot) > 0)
+            return true;
+    }
+    return false;
+}
+
+bool sync_resume_may_seed(const struct cluster *c)
+{
+    const struct sync_resume *r = &c->sync.resume;
+    const struct cluster_node *n;
+    bool may_seed = r->round != 0 && c->sync.file_is_placed && node_is_primary(c->self) &&
+                    c->sync.copy.label == 0 && has_keys(c, sync_own_record(c));
+    for (uint32_t i = 0; may_seed && (n = cluster_replica_next(c, c->self, &i));)
+        may_seed = n->sync.copy.round == r->round ? !(n->sync.copy.flags & SYNC_HAS_KEYS)
+                                                  : c->now_us - r->since_us < cluster_timeout_us(c);
+    return may_seed;
+}
+
 static struct sync_copy own_copy(const struct cluster *c, const char *shard)
 {
     const struct sync_record *record = cluster_sync_record(c, shard);
@@ -50,8 +76,10 @@ static struct sync_copy own_copy(const struct cluster *c, const char *shard)
     if (record && sync_record_has(record, c->self->id, c->sync.incarnation) &&
         !sync_has_left(c, record))
         flags |= SYNC_LISTED;
-    if (is_ours && c->env.key_count(c->env.ctx) > 0)
+    if (is_ours && has_keys(c, record))
         flags |= SYNC_HAS_KEYS;
+    if (is_ours && sync_resume_may_seed(c))
+        flags |= SYNC_SEEDS;
     if (is_ours && !sync_copy_is_unelectable(c))
         flags |= SYNC_STANDING;
     return (struct sync_copy){.position = sync_copy_position(c, shard), .flags = flags};
@@ -83,17 +111,13 @@ static bool is_empty(const struct sync_copy *copy)
     return copy->position.term == 0 && !(copy->flags & SYNC_HAS_KEYS);
 }
 
-/* Keys without a position, as from the file of another server, are preferred to no keys. */
-static bool is_seed_for(const struct sync_copy *a, const struct sync_copy *b)
-{
-    return a->position.term == 0 && a->flags & SYNC_HAS_KEYS && !(b->flags & SYNC_HAS_KEYS);
-}
-
 /* Returns a negative number, 0 or a positive number. */
 static int copy_compare(const struct sync_copy *a, const struct sync_copy *b)
 {
-    int order = is_seed_for(a, b) - is_seed_for(b, a);
-    return order != 0 ? order : sync_position_compare(a->position, b->position);
+    if ((a->flags ^ b->flags) & SYNC_SEEDS)
+        return a->flags & SYNC_SEEDS ? 1 : -1;
+    int order = sync_position_compare(a->position, b->position);
+    return order != 0 ? order : is_empty(b) - is_empty(a);
 }
 
 /* Among equal copies the primary keeps its role. */
@@ -112,7 +136,7 @@ static const char *answer_obstacle(const struct cluster *c, const struct cluster
     int order = copy_compare(theirs, ours);
     if (theirs->flags & SYNC_LOADING)
         return "another node of the shard is loading its data";
-    if (theirs->flags & SYNC_LISTED && !(node_is_primary(c->self) && is_seed_for(ours, theirs)))
+    if (theirs->flags & SYNC_LISTED && !(ours->flags & SYNC_SEEDS))
         return "a member of the in-sync set has all acknowledged writes, and takes over";
     if (theirs->flags & SYNC_STANDING && (order > 0 || (order == 0 && wins_tie(c, n))))
         return "another node of the shard has a more complete copy, and takes over";
@@ -211,16 +235,6 @@ bool sync_resume_is_chosen(const struct cluster *c)
 {
     const struct sync_record *record = sync_own_record(c);
     return record && is_of_record(&c->sync.resume, record) && !c->sync.resume.obstacle;
-}
-
-bool sync_resume_may_seed(const struct cluster *c)
-{
-    const struct sync_copy ours = own_copy(c, c->self->shard_id), none = {0};
-    const struct cluster_node *n;
-    bool may_seed = c->sync.resume.round != 0 && is_seed_for(&ours, &none);
-    for (uint32_t i = 0; may_seed && (n = cluster_replica_next(c, c->self, &i));)
-        may_seed = n->sync.copy.round != c->sync.resume.round || is_seed_for(&ours, &n->sync.copy);
-    return may_seed;
 }
 
 void sync_resume_advance(struct cluster *c)

@@ -218,6 +218,13 @@ static bool new_witnesses_are_outdated(const struct cluster *c)
 }
 
 /* Ends a term, or an attempt, whose conditions no longer hold. */
+/* Returns true if another node has changed the record of this term (sync_transfer.h). */
+static bool is_amended(const struct cluster *c, const struct sync_record *record)
+{
+    return sync_term_compare(&record->term, &c->sync.term) == 0 &&
+           record->version > c->sync.lead.stored.version + 1;
+}
+
 static void term_check(struct cluster *c, const struct sync_record *record)
 {
     struct sync *s = &c->sync;
@@ -228,7 +235,7 @@ static void term_check(struct cluster *c, const struct sync_record *record)
         (as_primary && !node_is_primary(c->self)))
         sync_term_end(c, 0);
     else if (s->phase == SYNC_LEADING && s->lead.established &&
-             (!on || sync_witnesses_are_lost(c, record)))
+             (!on || is_amended(c, record) || sync_witnesses_are_lost(c, record)))
         sync_term_end(c, 0);
     else if (s->phase == SYNC_RESIGNED && c->election.pause != PAUSE_STOPPED)
         sync_term_end(c, 0);

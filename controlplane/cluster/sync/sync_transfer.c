@@ -73,14 +73,27 @@ static const struct cluster_node *primary_of(const struct cluster *c, const char
     return found;
 }
 
+/* The shard's other slots stay protected. No primary reaches such a version, so the shard's own one
+ * needs a new term when it learns of this record. */
+static void record_amend(struct cluster *c, const struct sync_record *record)
+{
+    constexpr uint64_t FIRST_VERSION = SYNC_COUNTER_LIMIT / 2;
+    struct sync_record amended = *record;
+    if (record->version >= SYNC_COUNTER_LIMIT - 2)
+        return;
+    amended.version = record->version < FIRST_VERSION ? FIRST_VERSION : record->version + 1;
+    for (size_t i = 0; i < BUS_SLOTS_SIZE; i++)
+        amended.slots[i] &= (uint8_t)~c->sync.transfer.assigned[i];
+    sync_record_impose(c, &amended);
+}
+
 static void seizure_advance(struct cluster *c, const struct sync_record *record, bool sends)
 {
     struct sync_transfer *t = &c->sync.transfer;
     const struct cluster_node *owner = primary_of(c, record->shard);
     if (!owner) {
-        /* Without the record, the shard could continue from a less complete copy. */
         if (!sync_record_has_working_member(c, record))
-            sync_record_void(c, record, "it has failed, and the operator has reassigned its slots");
+            record_amend(c, record);
         return;
     }
     uint8_t wanted[BUS_SLOTS_SIZE];

@@ -7,8 +7,8 @@
  *  - A slot that is migrating is unlisted, but still served. The target's record can then list it.
  *  - A command on the owner releases the slot.
  *  - A command on another primary seizes it, if the epochs would give it the slot. That primary
- * asks the owner to release it. If all members of its shard have failed, the whole record is closed
- * instead.
+ *    asks the owner to release it. If all members of the owner's shard have failed, the primary
+ *    removes the slot from their record itself.
  *
  * A release or seizure that has had no effect within the node timeout is undone. */
 #pragma once

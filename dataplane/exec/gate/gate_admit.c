@@ -10,6 +10,8 @@ static const char *refusal_text(enum sync_refusal refusal)
         return NULL;
     case SYNC_REFUSAL_FEW_REPLICAS:
         return "NOSYNCREPLICAS Fewer replicas are in sync than min-sync-replicas requires";
+    case SYNC_REFUSAL_DOWN:
+        return "CLUSTERDOWN The cluster is down and only accepts read commands";
     case SYNC_REFUSAL_FEW_VOTERS:
         return "NOSYNCREPLICAS sync-replication needs at least three slotwire primaries with "
                "slots, and they must be a majority of all primaries with slots. A smaller cluster "

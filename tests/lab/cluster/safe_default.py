@@ -6,7 +6,7 @@ import contextlib
 import time
 
 from tests.lib import partition
-from tests.lib.cluster import expect, key_slot, ok, promote, within
+from tests.lib.cluster import all_agree, expect, key_slot, ok, promote, slot_owners, within
 from tests.lib.resp import Error
 from tests.lib.sites import EPOCHS_ONLY, NODES, await_reply, boot, is_primary, run_cases
 from tests.lib.standby import clusters
@@ -198,7 +198,7 @@ def interrupted_resync():
 
 
 def foreign_file():
-    """Keys without a position are preferred to a copy without keys."""
+    """A file that the operator has placed is preferred to a copy without keys."""
     donor, = clusters((1, 0))
     ok(donor.nodes[0], "SET", KEY, 7)
     ok(donor.nodes[0], "SAVE")
@@ -227,6 +227,26 @@ def restore_with_restart():
     for node in cluster.nodes:
         node.start()
     await_value([primary], value)
+
+
+def reassigned_slot():
+    """The other slots of a failed shard stay protected."""
+    cluster, primary, replica = shard(*EVERYSEC, "aof-write-before-reply yes")
+    other, primary_id = cluster.nodes[1], primary.id()
+    with cut(primary, replica):
+        value, _ = increment(primary, 20)
+        power_cut(replica)
+        primary.kill()
+    await_reply(other, b"master,fail", "CLUSTER", "NODES")
+    await_reply(other, b"slave,fail", "CLUSTER", "NODES")
+    ok(other, "CLUSTER", "SETSLOT", 7, "IMPORTING", primary_id)
+    ok(other, "CLUSTER", "SETSLOT", 7, "NODE", other.id())
+    replica.start()
+    time.sleep(10)
+    primary.start()
+    await_value([primary], value)
+    all_agree(cluster.nodes)
+    expect("the slot's owner", slot_owners(primary, cluster.nodes)[7], other)
 
 
 def replaced_shard():
@@ -338,5 +358,5 @@ def forced_failover():
 
 run_cases(outdated_replica, all_processes_crash, failed_replica, flapping_replica, unelectable_replica, eviction,
           site_loses_power, no_files, bounded_wait, interrupted_resync, foreign_file, restore_with_restart,
-          replaced_shard, reads_when_down, record_from_before_a_rollback, witnesses_roll_back, upgrade_and_rollback,
+          reassigned_slot, replaced_shard, reads_when_down, record_from_before_a_rollback, witnesses_roll_back, upgrade_and_rollback,
           target_without_replicas, forced_failover)

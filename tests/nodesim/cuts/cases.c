@@ -159,7 +159,7 @@ static void symmetries_find(struct symmetries *all, const struct layout *layout,
         CHECK(all->count < SYMMETRIES_MAX);
         memcpy(all->images[all->count++], image, MEMBERS);
     }
-    for (uint8_t node = 0; node < MEMBERS; node++) {
+    for (uint8_t node = 0; next < MEMBERS && node < MEMBERS; node++) {
         if (used >> node & 1)
             continue;
         image[next] = node;
@@ -265,7 +265,7 @@ void cases_enumerate(struct text *to, const struct layout *layout, unsigned cuts
 {
     struct symmetries symmetries = {0};
     struct step cuts[CUTS_MAX], events[EVENTS_MAX];
-    uint8_t image[MEMBERS];
+    uint8_t image[MEMBERS] = {0};
     unsigned none = cuts_list(cuts, kinds), event_count = events_list(events, layout);
     cuts[none] = (struct step){.action = DO_wait};
     symmetries_find(&symmetries, layout, image, 0);

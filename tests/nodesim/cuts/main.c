@@ -193,7 +193,7 @@ static bool option_parse(int option, char *value)
         return true;
     case 'c':
         options.cuts_plus_one = number + 1;
-        return number <= 2 && *end == '\0';
+        return number <= 2 && end != NULL && *end == '\0';
     case 'n':
         options.sample = number;
         break;

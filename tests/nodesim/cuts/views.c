@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include "bus_wire.h"
+#include "check.h"
 
 struct view views[PLACES];
 const struct layout *layout;
@@ -133,6 +134,7 @@ static void write_try(unsigned node, struct client *c)
 static void writer_run(void *arg)
 {
     unsigned node = place_of(arg);
+    CHECK(node < PLACES);
     for (struct client c = {0};; sleep_ns(WRITE_PAUSE_NS)) {
         if (reach_up() >> node & 1 && shard_of[node] != NO_SHARD &&
             views[node].entries[node].is_primary)
