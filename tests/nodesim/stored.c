@@ -138,9 +138,10 @@ static bool command_begin(struct parsed *p, const struct text *file, size_t *at,
 static void commands_parse(struct parsed *p, const struct text *file)
 {
     static struct text words;
+    if (file->data == NULL)
+        return;
     for (size_t at = p->len, count, len; command_begin(p, file, &at, &count);) {
         for (words.len = 0; words.len < count * sizeof(struct slice);) {
-            // NOLINTNEXTLINE(*NullDereference): a file with a length has data
             if (!length_take(file, &at, '$', &len) || at + len + 2 > file->len ||
                 file->data[at + len + 1] != '\n')
                 return;

@@ -45,7 +45,7 @@ static bool has_keys(const struct cluster *c, const struct sync_record *record)
 {
     if (c->env.key_count(c->env.ctx) == 0)
         return false;
-    if (!sync_record_has_slots(record))
+    if (!record || !sync_record_has_slots(record))
         return true;
     SLOTS_EACH (slot, record->slots) {
         if (c->env.slot_key_count(c->env.ctx, slot) > 0)
