@@ -206,6 +206,9 @@ def expect_in_doubt(node):
 def source_restarts(source, target):
     """The source's shard is a majority of the voters, because a restarted primary serves nothing without one."""
     voters = [node.id() for node in (*source.nodes, target.primary)]
+    # These voters give the shard a record, and an in-sync replica would replace the crashed primary.
+    expect("CONFIG SET", source.replica.call("CONFIG", "SET", "cluster-replica-no-failover", "yes"), b"OK")
+    within(60, "the primary knows that", lambda: b"nofailover" in source.primary.call("CLUSTER", "NODES"))
     expect("CLUSTER VOTERS SET", source.primary.call("CLUSTER", "VOTERS", "SET", *voters), b"OK")
     with held_in_handover(source, target):
         source.primary.kill()

@@ -28,7 +28,7 @@ def refusals(source, other, target):
     refused(source, b"key by key", "CLUSTER", "SETSLOT", FIRST, "MIGRATING", other.id())
     refused(source, b"needs the option COPY", "MIGRATE", other.host, other.port, TAGS[FIRST], 0, 1000)
     for node in (other, target):
-        tool("reshard", source, "--to", node, "--slots", FIRST, "--dry-run", code=1, shows="it has sync-replication no")
+        tool("reshard", source, "--to", node, "--slots", FIRST, "--dry-run", code=1, shows="it has sync-replication auto")
         tool("reshard", source, "--to", node, "--slots", FIRST, "--yes", "--allow-mismatch", code=1,
              shows="Set sync-replication yes on the target")
 

@@ -174,7 +174,7 @@ def failed_shutdown():
 
 def has_members(node, count):
     text = (LAB / ("node-%d/nodes.conf" % node.number)).read_text()
-    return [line.split(":")[7].count("/") for line in text.splitlines() if "sync-register" in line] == [count]
+    return [line.split(":")[7].count("/") for line in text.splitlines() if "sync-register" in line and ":on:" in line] == [count]
 
 
 def primary_loses_writes(damage):
