@@ -72,9 +72,6 @@ class Constants(unittest.TestCase):
         self.assertEqual(constant(TOOL + "tool_create.c", "SYNC_VOTERS_LEAST"), voters)
         self.assertEqual(constant(TOOL + "tool_plan.c", "WITNESSES_MIN"), voters)
         self.assertEqual(constant(TOOL + "reconcile_voters.c", "VOTERS_LEAST"), voters)
-        for name in "tool_join.c", "reconcile_observe.c":
-            self.assertEqual(constant(TOOL + name, "SYNC_MEMBERS_MAX"),
-                             constant("common/bus/sync_gate.h", "SYNC_REPLICAS_MAX") + 1)
         self.assertEqual(constant(TOOL + "site_client.h", "PEERS_SIZE"),
                          constant("controlplane/cluster/nodes_conf/site_record.h", "SITE_PEERS_SIZE"))
         self.assertLessEqual(constant(TOOL + "create_plan.c", "VOTERS_MOST"),
