@@ -1,5 +1,5 @@
 /* The position of a copy (copy_position.h) survives a restart from an RDB file or the AOF. The
- * first lcore's mailbox stands in for the control thread's. */
+ * first lcore's mailbox replaces the control thread's. */
 #include <stdio.h>
 #include <sys/stat.h>
 #include "boot_aof.h"

@@ -471,7 +471,7 @@ void sim_data_promoted(struct sim_node *node, unsigned shard, bool forced)
 }
 
 /* The old primary needs a moment to learn of a failover. Without a record, the winner may also have
- * been gone again before any node had heard of it. */
+ * been gone again before any node had learnt of it. */
 static bool promotion_may_lose(const struct sim *sim, const struct promotion *p,
                                const struct sim_write *write)
 {

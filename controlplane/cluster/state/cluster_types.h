@@ -45,7 +45,7 @@ struct cluster_config {
     uint32_t manual_timeout_ms; /* cluster-manual-failover-timeout */
     uint32_t ping_interval_ms;  /* the longest; 0: no limit */
     char ip[BUS_IP_SIZE];       /* this node's own address; empty: learnt from the first MEET */
-    char ip6[BUS_IP_SIZE];      /* a second one, told when the other nodes use it; empty: none */
+    char ip6[BUS_IP_SIZE];      /* a second one, announced if other nodes use it; empty: none */
     uint16_t port, cport;       /* clients; the bus */
     uint16_t tls_port;          /* clients that speak TLS; 0: none */
     bool tls; /* so do the nodes with each other: CLUSTER MEET and NODES name that port */
