@@ -80,6 +80,7 @@ struct sim_options {
     uint32_t epochs_mask; /* bit i: node i starts like release 0.6.0, whatever the mode */
     bool reconfigures;    /* faults also upgrade nodes, roll them back, and change their mode */
     bool fsync_always;    /* a node keeps its data and its incarnation in every crash */
+    bool evicts;          /* primaries are at their memory limit */
     uint32_t timeout_ms;
     enum cluster_spread spread;
     bool blank;     /* nodes that know nobody; else they start as a cluster */

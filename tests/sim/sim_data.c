@@ -16,6 +16,9 @@
 #define CLAIMED_SLOWER 20   /* than usual: so that the primary dies meanwhile in some runs */
 #define CLAIMED_LEAD 1000000
 
+constexpr unsigned EVICTIONS_PER_COMMAND_MAX = 4;
+constexpr unsigned MISS_PER_MILLE = 500;
+
 struct promotion {
     uint64_t at_us;
     unsigned shard, node;
@@ -384,7 +387,8 @@ void sim_data_answer(struct sim_node *node, struct sim_write *write, uint32_t ho
         sim_probe(node->sim, PROBE_WRITE_PROTECTED);
 }
 
-static void write_append(struct sim_node *node, unsigned lcore, unsigned slot)
+/* Appends a change to the node's log, and sends it to the replicas. */
+static struct sim_write *change_append(struct sim_node *node, unsigned slot)
 {
     struct sim *sim = node->sim;
     struct sim_data *data = sim->data;
@@ -403,9 +407,6 @@ static void write_append(struct sim_node *node, unsigned lcore, unsigned slot)
     }
     data->writes[data->count++] = write;
     head_set(node, write);
-    sim_sync_reply(node, lcore, write);
-    if (node->is_stock)
-        status_tell(node); /* one thread: it knows at once */
     for (unsigned i = 0; i < sim->count; i++) {
         struct sim_node *other = &sim->nodes[i];
         if (other->running && other->replica.up && strcmp(other->replica.following, node->id) == 0)
@@ -416,6 +417,38 @@ static void write_append(struct sim_node *node, unsigned lcore, unsigned slot)
                                                         .node = (uint16_t)i,
                                                         .what = SIM_APPLY});
     }
+    return write;
+}
+
+/* Evictions have no reply, so the log can end with changes that no replica has to acknowledge. Returns
+ * the last eviction, or NULL. */
+static struct sim_write *keys_evict(struct sim_node *node, unsigned slot)
+{
+    struct sim *sim = node->sim;
+    struct sim_write *last = NULL;
+    if (!sim->options.evicts)
+        return NULL;
+    for (uint64_t left = sim_random(sim, 0, EVICTIONS_PER_COMMAND_MAX); left > 0; left--)
+        last = change_append(node, slot);
+    return last;
+}
+
+/* A command is a write, or a read that misses an evicted key. That reply reveals the eviction, which
+ * then must last like an acknowledged write. */
+static void command_execute(struct sim_node *node, unsigned lcore, unsigned slot)
+{
+    struct sim *sim = node->sim;
+    struct sim_write *revealed = keys_evict(node, slot);
+    if (revealed && sim_chance(sim, MISS_PER_MILLE)) {
+        sim_probe(sim, PROBE_EVICTION_REVEALED);
+    } else {
+        node->keys[slot]++;
+        revealed = change_append(node, slot);
+    }
+    sim_sync_reply(node, lcore, revealed);
+    keys_evict(node, slot);
+    if (node->is_stock)
+        status_tell(node); /* one thread: it knows at once */
 }
 
 static struct sim_node *target(struct sim *sim, unsigned slot)
@@ -439,8 +472,7 @@ void sim_data_client(struct sim *sim)
     if (node && sim_shell_executes(node, lcore, slot)) {
         sim_note(sim, node, (struct sim_note){.kind = NOTE_WRITE, .a = slot});
         sim_check_write(node, slot);
-        node->keys[slot]++;
-        write_append(node, lcore, slot);
+        command_execute(node, lcore, slot);
     } else if (node && sim_node_awake(node) && sim_node_is_primary(node) && !sim_node_ok(node)) {
         sim_probe(sim, PROBE_MINORITY);
     }

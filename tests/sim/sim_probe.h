@@ -50,6 +50,7 @@
     X(UNSYNCED, "a replica had nothing when its primary failed")      \
     X(CREATED, "a cluster was created by commands")                   \
     X(WRITE_PROTECTED, "a write was acknowledged with auto")          \
+    X(EVICTION_REVEALED, "a read missed an evicted key")              \
     X(REPLY_ABANDONED, "a held reply was never sent")                 \
     X(RESYNC_DENIED, "a replica kept its data from a full resync")    \
     X(POWER_CUT, "several nodes lost power together")                 \

@@ -42,6 +42,7 @@ static void options_choose(struct sim_options *options, const struct sim_run *ru
     if (options->reconfigures)
         options->epochs_mask = (uint32_t)rng_next(&rng) & (uint32_t)rng_next(&rng);
     options->fsync_always = rng_below(&rng, 4) == 0;
+    options->evicts = rng_below(&rng, 3) == 0;
 }
 
 static bool all_well(struct sim *sim)
