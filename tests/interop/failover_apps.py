@@ -24,16 +24,19 @@ def now_ms():
 
 
 class Application(threading.Thread):
-    """One application process. settings is "default", "timeouts" (the library's options for unresponsive nodes), or
-    "redirect" (like default, but without a topology refresh on reconnect, so the server has to redirect it)."""
+    """One application process. settings is "default", "timeouts" (the library's options for unresponsive nodes),
+    "redirect" (like default, but without a topology refresh on reconnect, so the server has to redirect it), or "append"
+    (like timeouts, but the application only appends numbers to lists)."""
 
     def __init__(self, library, nodes, settings="default"):
         super().__init__(daemon=True)
         self.library = library
         self.whats = ["write", "pop", "message"] + ["smessage"] * (library not in NOT_SHARDED)
+        if settings == "append":
+            self.whats = ["append", "error"]
         self.successes = {what: [] for what in self.whats}
         script = ["node", os.path.join(os.environ["NODE_MODULES"], "failover_client.mjs")]
-        programs = {"redis-py": [os.path.join(HERE, "failover_client.py")], "hiredis": [os.environ["HIREDIS_FAILOVER"]]}
+        programs = {"redis-py": [os.path.join(HERE, "failover_client.py")], "hiredis": [os.getenv("HIREDIS_FAILOVER")]}
         command = [*programs.get(library, script), library, settings, TAG.decode(), *map(repr, nodes)]
         self.process = subprocess.Popen(command, stdout=subprocess.PIPE, start_new_session=True)
         self.start()

@@ -1,19 +1,20 @@
 // An application for failover tests. It writes, blocks in BLPOP and subscribes to channels, with one library in cluster
 // mode. Each success prints "@ OPERATION NOW_MS SINCE_MS", where SINCE_MS is when the write started or the message was
-// sent.
+// sent. With "append", it only appends numbers to lists in all shards, and prints "@ append|error NOW_MS NUMBER".
 //
-// usage: failover_client.mjs LIBRARY default|timeouts|redirect TAG HOST:PORT...
+// usage: failover_client.mjs LIBRARY default|timeouts|redirect|append TAG HOST:PORT...
 // LIBRARY is the npm package, failover_apps.py describes the settings, TAG is the keys' hash tag, and the first node is
 // the one that will be killed.
 import Redis from "ioredis";
 
 const [library, settings, tag, ...nodes] = process.argv.slice(2);
-const hasTimeouts = settings === "timeouts";
+const hasTimeouts = settings === "timeouts" || settings === "append";
+const LISTS = 8; // as in rolling_restart.py
 const addresses = nodes.map((node) => ({ host: node.split(":")[0], port: Number(node.split(":")[1]) }));
 const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
 const report = (what, since) => console.log("@", what, Date.now(), String(since));
 
-// Each library is wrapped in four functions. Each opens its own client, because a blocked connection cannot be shared.
+// Each library is wrapped in five functions. Each opens its own client, because a blocked connection cannot be shared.
 function ioredis({ Cluster }) {
   const redisOptions = hasTimeouts ? { connectTimeout: 1000, socketTimeout: 2000, keepAlive: 1000 } : {};
   const open = (options) => new Cluster(addresses, { redisOptions, ...options }).on("error", () => {});
@@ -24,6 +25,7 @@ function ioredis({ Cluster }) {
   };
   return {
     writer: () => { const client = open(); return (key, value) => client.set(key, value); },
+    appender: () => { const client = open(); return (key, value) => client.rpush(key, value); },
     popper: () => { const client = open(); return async (key) => (await client.blpop(key, 0))[1]; },
     subscribe: listen("message", "subscribe"),
     ssubscribe: listen("smessage", "ssubscribe", { shardedSubscribers: true }),
@@ -46,6 +48,7 @@ function nodeRedis({ createCluster }) {
   };
   return {
     writer: async () => { const client = await open(); return (key, value) => client.set(key, value); },
+    appender: async () => { const client = await open(); return (key, value) => client.rPush(key, value); },
     popper: async () => { const client = await open(); return async (key) => (await client.blPop(key, 0)).element; },
     subscribe: listen("subscribe"),
     ssubscribe: listen("sSubscribe"),
@@ -63,6 +66,7 @@ function glide({ GlideClusterClient, GlideClusterClientConfiguration: { PubSubCh
   };
   return {
     writer: async () => { const client = await open(); return (key, value) => client.set(key, value); },
+    appender: async () => { const client = await open(); return (key, value) => client.rpush(key, [value]); },
     popper: async () => { const client = await open(); return async (key) => (await client.blpop([key], 0))[1]; },
     subscribe: listen(PubSubChannelModes.Exact),
     ssubscribe: listen(PubSubChannelModes.Sharded),
@@ -89,6 +93,20 @@ async function write({ writer }) {
     report("write", since);
   });
 }
+async function append({ appender }) {
+  const rpush = await appender();
+  let number = 0;
+  await forever(async () => {
+    number++;
+    try {
+      await rpush(`list:${number % LISTS}:${library}`, String(number));
+    } catch (error) {
+      report("error", number);
+      throw error;
+    }
+    report("append", number);
+  });
+}
 async function pop({ popper }) {
   const blpop = await popper();
   await forever(async () => report("pop", await blpop(`queue:{${tag}}:${library}`)));
@@ -109,6 +127,7 @@ async function listen({ subscribe }) {
 
 const name = library.replace(/\d$/, ""); // several versions of a library have aliases
 const app = kinds[name](await import(library));
+if (settings === "append") await append(app);
 write(app);
 pop(app);
 listen(app);

@@ -1,7 +1,8 @@
 #!/usr/bin/python3
 """The equivalent of failover_client.mjs for Debian's redis-py.
 
-usage: failover_client.py redis-py default|timeouts TAG HOST:PORT..."""
+usage: failover_client.py redis-py default|timeouts|append TAG HOST:PORT..."""
+import itertools
 import os
 import sys
 import threading
@@ -10,7 +11,8 @@ import time
 from redis.cluster import ClusterNode, RedisCluster
 
 NAME, SETTINGS, TAG, *NODES = sys.argv[1:]
-TIMEOUTS = {"socket_timeout": 2, "socket_connect_timeout": 1} if SETTINGS == "timeouts" else {}
+TIMEOUTS = {"socket_timeout": 2, "socket_connect_timeout": 1} if SETTINGS in ("timeouts", "append") else {}
+LISTS = 8  # as in rolling_restart.py
 
 
 def now_ms():
@@ -47,6 +49,20 @@ def write():
     forever(step)
 
 
+def append():
+    redis, numbers = client(), itertools.count(1)
+
+    def step():
+        number = next(numbers)
+        try:
+            redis.rpush("list:%d:%s" % (number % LISTS, NAME), number)
+        except Exception:
+            report("error", number)
+            raise
+        report("append", number)
+    forever(step)
+
+
 def pop():
     redis = client()
     forever(lambda: report("pop", redis.blpop("queue:{%s}:%s" % (TAG, NAME), 0)[1]))
@@ -61,6 +77,6 @@ def listen():
             report("message", message["data"])
 
 
-for run in write, pop, lambda: forever(listen):
+for run in [append] if SETTINGS == "append" else [write, pop, lambda: forever(listen)]:
     threading.Thread(target=run, daemon=True).start()
 threading.Event().wait()
