@@ -1,8 +1,4 @@
-"""Trials of faults. The cluster must heal without an operator.
-
-With synchronous replication, it must keep every acknowledged write. Otherwise, it must keep those that the replicas had
-received before the fault, and those that were acknowledged after the healing.
-"""
+"""Trials of faults. The cluster must heal without an operator, and keep every acknowledged write."""
 import contextlib
 import time
 
@@ -18,16 +14,13 @@ def surviving(site, what, new_nodes=0):
     """Yields the Writer to a block that injects the fault. `new_nodes` is the number of nodes that lose their ID."""
     before = layout.settle(site)
     with Writer(site) as writer:
-        replicated = len(writer.acknowledged)
         layout.await_replication(site)
         start = time.monotonic()
         yield writer
         writer.await_progress()
         after = layout.settle(site)
-        healed = len(writer.acknowledged)
         print(f"{what}: healed after {time.monotonic() - start:.0f} s")
-    at_risk = set() if site.is_synchronous else set(writer.acknowledged[replicated:healed])
-    expect("the lost writes", [key for key in writer.report(what) if key not in at_risk], [])
+    expect("the lost writes", writer.report(what), [])
     expect("the number of new node IDs", len({node.id for node in after} - {node.id for node in before}), new_nodes)
 
 

@@ -14,7 +14,7 @@ from tests.lib.cluster import end_with, expect
 NO_CACHE = {"minReadySeconds": 0}
 # The namespace and the values of an installation.
 DEFAULT = CACHED_NAMESPACE, {}
-ASYNCHRONOUS = "asynchronous", NO_CACHE
+LENIENT = "lenient", NO_CACHE
 SYNCHRONOUS = "synchronous", {**NO_CACHE, "syncReplication": "true"}
 TLS = "tls", {**NO_CACHE, "tls.enabled": "true"}
 MOVABLE = "movable", {**NO_CACHE, "storage.className": volumes.MOVABLE}
@@ -23,13 +23,13 @@ NO_VOLUMES = "no-volumes", {**NO_CACHE, "storage.enabled": "false"}
 # A trial without an installation gets the Kubernetes instead. To save time, consecutive trials share an installation.
 # A frozen machine comes first, because it would have to wait until the keeper has spread the primaries again.
 TRIALS = {
-    "frozen_machine": (faults.frozen_machine, ASYNCHRONOUS),
-    "rollout": (changes.rollout, ASYNCHRONOUS),
-    "resize": (resizing.resize, ASYNCHRONOUS),
-    "failing_hook": (resizing.failing_hook, ASYNCHRONOUS),
-    "rollback": (resizing.rollback, ASYNCHRONOUS),
-    "lost_volume": (faults.lost_volume, ASYNCHRONOUS),
-    "all_pods_deleted": (faults.all_pods_deleted, ASYNCHRONOUS),
+    "frozen_machine": (faults.frozen_machine, LENIENT),
+    "rollout": (changes.rollout, LENIENT),
+    "resize": (resizing.resize, LENIENT),
+    "failing_hook": (resizing.failing_hook, LENIENT),
+    "rollback": (resizing.rollback, LENIENT),
+    "lost_volume": (faults.lost_volume, LENIENT),
+    "all_pods_deleted": (faults.all_pods_deleted, LENIENT),
     "frozen_machine_sync": (faults.frozen_machine, SYNCHRONOUS),
     "lost_volume_sync": (faults.lost_volume, SYNCHRONOUS),
     "all_pods_deleted_sync": (faults.all_pods_deleted, SYNCHRONOUS),
