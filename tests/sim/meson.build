@@ -25,6 +25,8 @@ test('sim/rival_vouchers', sim, args: ['--cuts', 'random', '--seed', '27013894']
 test('sim/unreachable_importer', sim, args: ['--cuts', 'random', '--seed', '608516538'] + epochs, suite: 'sim')
 test('sim/unheard_rival', sim, args: ['--cuts', 'random', '--seed', '700000010'] + epochs, suite: 'sim')
 test('sim/barred_relay', sim, args: ['--cuts', 'random', '--seed', '49', '--mode', 'auto'], suite: 'sim')
+test('sim/unheard_release', sim, args: ['--cuts', 'random', '--seed', '101075', '--mode', 'auto'], suite: 'sim')
+test('sim/seized_slot', sim, args: ['--cuts', 'random', '--seed', '100441', '--mode', 'auto'], suite: 'sim')
 test('sim/scenarios', sim, args: ['--scenario', 'all'], suite: 'sim', timeout: 300)
 test('sim/cuts', sim, args: ['--cuts', 'cases', '--every', '97'], suite: 'sim', timeout: 300)
 test('sim/cuts_random', sim, args: ['--cuts', 'random', '--seeds', '60'], suite: 'sim', timeout: 300)

@@ -21,7 +21,32 @@ int sync_term_compare(const struct sync_term *a, const struct sync_term *b)
 int sync_record_compare(const struct sync_record *a, const struct sync_record *b)
 {
     int order = sync_term_compare(&a->term, &b->term);
-    return order != 0 ? order : number_compare(a->version, b->version);
+    if (order == 0)
+        order =
+            number_compare(a->version & ~SYNC_VERSION_AMENDED, b->version & ~SYNC_VERSION_AMENDED);
+    if (order == 0)
+        order = number_compare(a->version, b->version);
+    /* A subset of the slots is the smaller byte string, so a merged record follows its sources. */
+    if (order == 0 && sync_record_is_amended(a) && sync_record_is_amended(b))
+        order = memcmp(b->slots, a->slots, sizeof(a->slots));
+    return order;
+}
+
+bool sync_record_is_amended(const struct sync_record *record)
+{
+    return record && record->on && record->version & SYNC_VERSION_AMENDED;
+}
+
+struct sync_record sync_record_merge(const struct sync_record *a, const struct sync_record *b)
+{
+    struct sync_record later = sync_record_compare(a, b) >= 0 ? *a : *b;
+    if (sync_term_compare(&a->term, &b->term) != 0 || !a->on || !b->on ||
+        !((a->version | b->version) & SYNC_VERSION_AMENDED))
+        return later;
+    later.version |= SYNC_VERSION_AMENDED;
+    for (size_t i = 0; a->has_holdings && b->has_holdings && i < sizeof(later.slots); i++)
+        later.slots[i] = a->slots[i] & b->slots[i];
+    return later;
 }
 
 int sync_position_compare(struct sync_position a, struct sync_position b)

@@ -27,6 +27,9 @@ struct text;
 #define SYNC_REGISTERS_MAX 4096 /* that one node stores */
 /* Term numbers and versions are below this, so that adding to one cannot wrap. */
 #define SYNC_COUNTER_LIMIT (UINT64_C(1) << 63)
+/* A bit of a version: another shard's primary has removed slots from this term (sync_transfer.h).
+ */
+constexpr uint64_t SYNC_VERSION_AMENDED = SYNC_COUNTER_LIMIT / 2;
 
 /* A ballot. The node that proposed it makes it unique. All zero: none, which is the lowest. */
 struct sync_term {
@@ -81,11 +84,17 @@ struct sync_register {
     uint64_t listed_as;
 };
 
-/* These return a negative number, 0 or a positive number. Records compare by term, then version. */
+/* These return a negative number, 0 or a positive number. Records compare by term, then version. An
+ * amended record follows the version that it has amended, and precedes the next one. */
 int sync_term_compare(const struct sync_term *a, const struct sync_term *b);
 int sync_record_compare(const struct sync_record *a, const struct sync_record *b);
 int sync_position_compare(struct sync_position a, struct sync_position b);
 
+/* Returns true if the record is on and amended. record may be NULL. */
+bool sync_record_is_amended(const struct sync_record *record);
+/* Returns the later record. If both are of one term and one is amended, the result is amended too,
+ * and lists only their common slots, so an amendment neither is lost nor hides a later version. */
+struct sync_record sync_record_merge(const struct sync_record *a, const struct sync_record *b);
 /* Returns the record that is off, and follows all others of this record's term. */
 struct sync_record sync_record_voided(const struct sync_record *record);
 /* Returns what release 0.6.0 keeps of its own shard's lenient record. After a rollback and another

@@ -382,14 +382,15 @@ void sync_shell_round(struct cluster_shell *s, uint64_t now_us)
 
 /* ---- life ---- */
 
-/* A snapshot of this node that lacks a position is older than the first record in nodes.conf. */
+/* A snapshot of this node that lacks a position is older than the first record in nodes.conf.
+ * mv, cp -p and rsync keep a file's mtime, but not its ctime. */
 static bool rdb_is_newer_than_conf(const struct config *config)
 {
     struct stat rdb, conf;
     if (stat(config->db_filename, &rdb) != 0 || stat(config->cluster_config_file, &conf) != 0)
         return false;
-    return rdb.st_mtim.tv_sec != conf.st_mtim.tv_sec ? rdb.st_mtim.tv_sec > conf.st_mtim.tv_sec
-                                                     : rdb.st_mtim.tv_nsec > conf.st_mtim.tv_nsec;
+    return rdb.st_ctim.tv_sec != conf.st_ctim.tv_sec ? rdb.st_ctim.tv_sec > conf.st_ctim.tv_sec
+                                                     : rdb.st_ctim.tv_nsec > conf.st_ctim.tv_nsec;
 }
 
 void sync_shell_init(struct cluster_shell *s)

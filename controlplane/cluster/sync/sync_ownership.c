@@ -162,19 +162,25 @@ void sync_ownership_dispute(struct cluster *c, const struct cluster_node *to, co
     }
 }
 
-/* A claim that was relayed across a cut link is discussed with a random peer instead. */
-static const struct cluster_node *informant_of(struct cluster *c,
-                                               const struct cluster_node *claimant)
+/* Returns a random peer that answers, or nullptr. */
+static const struct cluster_node *peer_draw(struct cluster *c)
 {
-    if (cluster_link_to(claimant) && !node_is_silent(c, claimant))
-        return claimant;
     uint32_t first = (uint32_t)rng_below(&c->rng, c->node_count);
     for (uint32_t i = 0; i < c->node_count; i++) {
         const struct cluster_node *n = c->nodes[(first + i) % c->node_count];
         if (n->sync.able && cluster_link_to(n) && !node_is_silent(c, n))
             return n;
     }
-    return claimant;
+    return nullptr;
+}
+
+/* A claim that was relayed across a cut link is discussed with a random peer instead. */
+static const struct cluster_node *informant_of(struct cluster *c,
+                                               const struct cluster_node *claimant)
+{
+    if (cluster_link_to(claimant) && !node_is_silent(c, claimant))
+        return claimant;
+    return peer_draw(c) ?: claimant;
 }
 
 void sync_ownership_object(struct cluster *c, struct cluster_node *claimant, const uint8_t *slots)
@@ -412,13 +418,27 @@ static void heir_follow(struct cluster *c)
     sync_term_end(c, 0);
 }
 
+/* A record that lists a slot which its primary no longer claims is probably outdated. That primary
+ * may be cut off from this node, so other peers are asked. */
+static void givers_refresh(struct cluster *c)
+{
+    constexpr unsigned PEERS_ASKED = 2;
+    if (bus_slot_next(c->unclaimed, 0, true) == SLOTS)
+        return;
+    for (uint32_t i = 0; i < c->sync.entry_count; i++) {
+        const struct sync_record *record = &c->sync.entries[i]->stored.record;
+        if (!sync_record_binds(record) || slots_common(record->slots, c->unclaimed) == SLOTS)
+            continue;
+        const struct cluster_node *peer;
+        for (unsigned asked = 0; asked < PEERS_ASKED && (peer = peer_draw(c)); asked++)
+            sync_record_show(c, peer, record);
+    }
+}
+
 /* The record of another shard that lists a slot of this node may be outdated. */
 static void rivals_refresh(struct cluster *c)
 {
     struct sync_ownership *o = &c->sync.ownership;
-    if (c->now_us < o->refresh_us)
-        return;
-    o->refresh_us = c->now_us + REFRESH_US;
     if (!node_has_slots(c->self) || slots_common(o->foreign, c->shown.slots) == SLOTS)
         return;
     for (uint32_t i = 0; i < c->sync.entry_count; i++) {
@@ -443,5 +463,9 @@ void sync_ownership_advance(struct cluster *c)
     }
     replies_release(c);
     heir_follow(c);
+    if (c->now_us < c->sync.ownership.refresh_us)
+        return;
+    c->sync.ownership.refresh_us = c->now_us + REFRESH_US;
     rivals_refresh(c);
+    givers_refresh(c);
 }

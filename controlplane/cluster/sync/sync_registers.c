@@ -66,6 +66,11 @@ static void entry_changed(struct cluster *c, struct sync_entry *e)
 void sync_entry_learn(struct cluster *c, struct sync_entry *e, const struct sync_record *record)
 {
     struct sync_record *known = &e->stored.record;
+    struct sync_record merged;
+    if (sync_record_is_amended(record) || sync_record_is_amended(known)) {
+        merged = sync_record_merge(record, known);
+        record = &merged;
+    }
     int order = sync_record_compare(record, known);
     bool completes = order == 0 && record->has_holdings && !known->has_holdings;
     if (record->term.number == 0 || (order <= 0 && !completes))

@@ -58,8 +58,9 @@ bool sync_resume_may_seed(const struct cluster *c)
 {
     const struct sync_resume *r = &c->sync.resume;
     const struct cluster_node *n;
+    bool has_position = sync_copy_position(c, c->self->shard_id).term != 0;
     bool may_seed = r->round != 0 && c->sync.file_is_placed && node_is_primary(c->self) &&
-                    c->sync.copy.label == 0 && has_keys(c, sync_own_record(c));
+                    !has_position && has_keys(c, sync_own_record(c));
     for (uint32_t i = 0; may_seed && (n = cluster_replica_next(c, c->self, &i));)
         may_seed = n->sync.copy.round == r->round ? !(n->sync.copy.flags & SYNC_HAS_KEYS)
                                                   : c->now_us - r->since_us < cluster_timeout_us(c);

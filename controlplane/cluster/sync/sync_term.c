@@ -217,14 +217,13 @@ static bool new_witnesses_are_outdated(const struct cluster *c)
     return !sync_witnesses_equal(&chosen, &basis->witnesses);
 }
 
-/* Ends a term, or an attempt, whose conditions no longer hold. */
 /* Returns true if another node has changed the record of this term (sync_transfer.h). */
 static bool is_amended(const struct cluster *c, const struct sync_record *record)
 {
-    return sync_term_compare(&record->term, &c->sync.term) == 0 &&
-           record->version > c->sync.lead.stored.version + 1;
+    return sync_term_compare(&record->term, &c->sync.term) == 0 && sync_record_is_amended(record);
 }
 
+/* Ends a term, or an attempt, whose conditions no longer hold. */
 static void term_check(struct cluster *c, const struct sync_record *record)
 {
     struct sync *s = &c->sync;

@@ -73,15 +73,11 @@ static const struct cluster_node *primary_of(const struct cluster *c, const char
     return found;
 }
 
-/* The shard's other slots stay protected. No primary reaches such a version, so the shard's own one
- * needs a new term when it learns of this record. */
+/* The shard's other slots stay protected. Its primary needs a new term when it learns of this. */
 static void record_amend(struct cluster *c, const struct sync_record *record)
 {
-    constexpr uint64_t FIRST_VERSION = SYNC_COUNTER_LIMIT / 2;
     struct sync_record amended = *record;
-    if (record->version >= SYNC_COUNTER_LIMIT - 2)
-        return;
-    amended.version = record->version < FIRST_VERSION ? FIRST_VERSION : record->version + 1;
+    amended.version |= SYNC_VERSION_AMENDED;
     for (size_t i = 0; i < BUS_SLOTS_SIZE; i++)
         amended.slots[i] &= (uint8_t)~c->sync.transfer.assigned[i];
     sync_record_impose(c, &amended);
@@ -125,6 +121,27 @@ void sync_seize_take(struct cluster *c, struct cluster_node *sender, const struc
     }
 }
 
+/* This primary was taken for failed, and may have raised its epoch meanwhile. The claim of the
+ * slot's new owner then does not outrank it. */
+static void seized_slots_yield(struct cluster *c)
+{
+    const struct sync_record *own = sync_own_record(c);
+    if (!sync_record_is_amended(own) || !node_is_primary(c->self))
+        return;
+    SLOTS_EACH (slot, c->sync.ownership.foreign) {
+        if (cluster_slot_node(c, slot) != c->self || sync_record_lists(own, slot) ||
+            cluster_slot_migrating(c, slot) || handover_covers(c, slot) ||
+            bus_slot_get(c->sync.transfer.assigned, slot))
+            continue;
+        struct cluster_node *owner =
+            cluster_node_find(c, sync_ownership_record(c, slot)->term.node);
+        if (!owner || !node_has_slots(owner) || owner->config_epoch > c->self->config_epoch)
+            continue;
+        cluster_slot_lose(c, slot);
+        cluster_slot_set(c, slot, owner);
+    }
+}
+
 /* ---- the slots of a replaced primary ---- */
 
 void sync_transfer_bequeath(struct cluster *c, const struct cluster_node *successor)
@@ -161,6 +178,7 @@ void sync_bequest_take(struct cluster *c, struct cluster_node *sender, const str
 void sync_transfer_advance(struct cluster *c)
 {
     struct sync_transfer *t = &c->sync.transfer;
+    seized_slots_yield(c);
     if (t->until_us == 0)
         return;
     if (c->now_us >= t->until_us || !node_is_primary(c->self)) {

@@ -6,8 +6,8 @@ import contextlib
 import time
 
 from tests.lib import partition
-from tests.lib.cluster import all_agree, expect, key_slot, ok, promote, slot_owners, within
-from tests.lib.resp import Error
+from tests.lib.cluster import all_agree, expect, key_slot, ok, promote, slot_owners, slot_tags, within
+from tests.lib.resp import Client, Error
 from tests.lib.sites import EPOCHS_ONLY, NODES, await_reply, boot, is_primary, run_cases
 from tests.lib.standby import clusters
 from tests.lib.stock import info_fields
@@ -199,17 +199,21 @@ def interrupted_resync():
 
 def foreign_file():
     """A file that the operator has placed is preferred to a copy without keys."""
-    donor, = clusters((1, 0))
-    ok(donor.nodes[0], "SET", KEY, 7)
-    ok(donor.nodes[0], "SAVE")
-    content = donor.nodes[0].file("dump.rdb").read_bytes()
-    cluster, primary, _ = shard("save 3600 1")
-    for node in cluster.nodes:
-        node.stop()
-    primary.file("dump.rdb").write_bytes(content)
-    for node in cluster.nodes:
-        node.start()
-    await_value([primary], 7)
+    for shards in 1, 3:  # only the larger cluster has records, so that its file has a position
+        donor = clusters((shards, 0))[0].nodes[0]
+        if shards > 1:
+            await_in_sync(donor, 0)
+        ok(donor, "SET", KEY, 7)
+        time.sleep(1)
+        ok(donor, "SAVE")
+        content = donor.file("dump.rdb").read_bytes()
+        cluster, primary, _ = shard("save 3600 1")
+        for node in cluster.nodes:
+            node.stop()
+        primary.file("dump.rdb").write_bytes(content)
+        for node in cluster.nodes:
+            node.start()
+        await_value([primary], 7)
 
 
 def restore_with_restart():
@@ -247,6 +251,57 @@ def reassigned_slot():
     await_value([primary], value)
     all_agree(cluster.nodes)
     expect("the slot's owner", slot_owners(primary, cluster.nodes)[7], other)
+
+
+def reassigned_with_old_record():
+    """The primary that takes a slot has missed the removal of the failed shard's replica."""
+    directives = "appendonly yes", "appendfsync always", "cluster-require-full-coverage no"
+    cluster, = clusters((5, 0, *directives))
+    other, primary, replica = *cluster.nodes[:2], NODES[5]
+    primary_id, slot = primary.id(), key_slot(KEY.encode()) + 1
+    boot(replica, *directives)
+    ok(replica, "CLUSTER", "MEET", primary.host, primary.port)
+    await_reply(replica, b"OK", "CLUSTER", "REPLICATE", primary_id)
+    await_in_sync(primary, 1)
+    time.sleep(2)
+    other.kill()
+    replica.kill()
+    value, _ = increment(primary, 20)
+    primary.kill()
+    other.start()
+    await_reply(other, b"master,fail", "CLUSTER", "NODES")
+    await_reply(other, b"cluster_state:ok", "CLUSTER", "INFO")
+    time.sleep(5)
+    ok(other, "CLUSTER", "SETSLOT", slot, "IMPORTING", primary_id)
+    ok(other, "CLUSTER", "SETSLOT", slot, "NODE", other.id())
+    replica.start()
+    time.sleep(15)
+    primary.start()
+    await_value([primary], value)
+    all_agree(NODES)
+    expect("the slot's owner", slot_owners(primary, NODES)[slot], other)
+
+
+def reassigned_concurrently():
+    """Two primaries each take a slot of a failed shard, before they learn of each other's change."""
+    cluster, = clusters((3, 0, *EVERYSEC))
+    lost, *others = cluster.nodes
+    await_in_sync(lost, 0)
+    lost_id, tags = lost.id(), slot_tags()
+    lost.kill()
+    for node in others:
+        await_reply(node, b"master,fail", "CLUSTER", "NODES")
+    clients = [Client(node.host, node.port) for node in others]
+    for slot, node in enumerate(others):
+        ok(node, "CLUSTER", "SETSLOT", slot, "IMPORTING", lost_id)
+    for slot, (client, node_id) in enumerate(zip(clients, [node.id() for node in others])):
+        client.send("CLUSTER", "SETSLOT", slot, "NODE", node_id)
+    expect("the replies", [client.read() for client in clients], [b"OK"] * 2)
+    lost.start()
+    all_agree(cluster.nodes)
+    await_in_sync(lost, 0)
+    for slot, node in enumerate(others):
+        await_reply(node, b"OK", "SET", tags[slot], 1)
 
 
 def replaced_shard():
@@ -358,5 +413,5 @@ def forced_failover():
 
 run_cases(outdated_replica, all_processes_crash, failed_replica, flapping_replica, unelectable_replica, eviction,
           site_loses_power, no_files, bounded_wait, interrupted_resync, foreign_file, restore_with_restart,
-          reassigned_slot, replaced_shard, reads_when_down, record_from_before_a_rollback, witnesses_roll_back, upgrade_and_rollback,
-          target_without_replicas, forced_failover)
+          reassigned_slot, reassigned_with_old_record, reassigned_concurrently, replaced_shard, reads_when_down,
+          record_from_before_a_rollback, witnesses_roll_back, upgrade_and_rollback, target_without_replicas, forced_failover)
