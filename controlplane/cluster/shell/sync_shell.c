@@ -382,15 +382,19 @@ void sync_shell_round(struct cluster_shell *s, uint64_t now_us)
 
 /* ---- life ---- */
 
+static bool is_later(struct timespec a, struct timespec b)
+{
+    return a.tv_sec != b.tv_sec ? a.tv_sec > b.tv_sec : a.tv_nsec > b.tv_nsec;
+}
+
 /* A snapshot of this node that lacks a position is older than the first record in nodes.conf.
- * mv, cp -p and rsync keep a file's mtime, but not its ctime. */
+ * mv, cp -p and rsync keep a file's mtime, and chown -R changes the ctime of both files. */
 static bool rdb_is_newer_than_conf(const struct config *config)
 {
     struct stat rdb, conf;
     if (stat(config->db_filename, &rdb) != 0 || stat(config->cluster_config_file, &conf) != 0)
         return false;
-    return rdb.st_ctim.tv_sec != conf.st_ctim.tv_sec ? rdb.st_ctim.tv_sec > conf.st_ctim.tv_sec
-                                                     : rdb.st_ctim.tv_nsec > conf.st_ctim.tv_nsec;
+    return is_later(rdb.st_mtim, conf.st_mtim) || is_later(rdb.st_ctim, conf.st_ctim);
 }
 
 void sync_shell_init(struct cluster_shell *s)

@@ -117,6 +117,7 @@ struct sync_transfer {
     uint8_t released[BUS_SLOTS_SIZE]; /* this shard's record must omit them */
     uint8_t assigned[BUS_SLOTS_SIZE]; /* to this node, whose record does not list them yet */
     uint8_t seized[BUS_SLOTS_SIZE];   /* those of them that it may take from another record */
+    uint8_t adopted[BUS_SLOTS_SIZE];  /* those of `assigned` that had no owner in the table */
     uint64_t until_us;                /* 0: all are empty */
     uint64_t send_us;
 };

@@ -358,6 +358,8 @@ bool sync_ownership_needs_node(const struct cluster *c, const struct cluster_nod
 
 static bool all_are_listed(struct cluster *c)
 {
+    if (sync_transfer_is_blocked(c))
+        return false;
     if (!sync_leads(c))
         return !cluster_sync_on(c);
     wanted_update(c);
@@ -368,12 +370,12 @@ void sync_ownership_hold_reply(struct cluster *c, const struct cluster_admin *ad
 {
     struct cluster_pending *p = c->pending_count ? &c->pending[c->pending_count - 1] : NULL;
     const struct sync_record *own = sync_own_record(c);
-    if (!p || p->id != admin->id || !own)
+    if (!p || p->id != admin->id)
         return;
     bool waits = sync_record_is_strict(own)
                      ? slots_owned(c, own->slots, c->self) < c->self->slot_count
                      : sync_leads(c) && !all_are_listed(c);
-    if (waits)
+    if (waits || sync_transfer_is_blocked(c))
         p->listed_until_us = c->now_us + cluster_timeout_us(c);
 }
 

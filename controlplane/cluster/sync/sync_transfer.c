@@ -19,6 +19,7 @@ void sync_transfer_command(struct cluster *c, unsigned slot, const struct cluste
     bus_slot_set(t->released, slot, was_ours);
     bus_slot_set(t->assigned, slot, is_ours);
     bus_slot_set(t->seized, slot, false);
+    bus_slot_set(t->adopted, slot, is_ours && !cluster_slot_node(c, slot));
     t->send_us = 0;
     transfer_prolong(c);
 }
@@ -73,14 +74,49 @@ static const struct cluster_node *primary_of(const struct cluster *c, const char
     return found;
 }
 
-/* The shard's other slots stay protected. Its primary needs a new term when it learns of this. */
+/* The shard's other slots stay protected. Its primary needs a new term when it learns of this.
+ *
+ * In a minority, the shard may only seem to have failed. The operator must then have deleted the
+ * slot first, as redis-cli --cluster fix does when it is told to give up unreachable primaries. */
 static void record_amend(struct cluster *c, const struct sync_record *record)
 {
+    const struct sync_transfer *t = &c->sync.transfer;
+    bool has_majority = sync_witnesses_reachable(c, &record->witnesses);
     struct sync_record amended = *record;
     amended.version |= SYNC_VERSION_AMENDED;
     for (size_t i = 0; i < BUS_SLOTS_SIZE; i++)
-        amended.slots[i] &= (uint8_t)~c->sync.transfer.assigned[i];
-    sync_record_impose(c, &amended);
+        amended.slots[i] &= (uint8_t)~(t->assigned[i] & (has_majority ? 0xff : t->adopted[i]));
+    if (memcmp(amended.slots, record->slots, BUS_SLOTS_SIZE) != 0)
+        sync_record_impose(c, &amended);
+}
+
+/* Returns the record that lists an assigned slot, if its shard has no primary to release it. */
+static const struct sync_record *blocker_of(const struct cluster *c, unsigned slot)
+{
+    if (!bus_slot_get(c->sync.ownership.foreign, slot) || cluster_slot_node(c, slot) != c->self)
+        return nullptr;
+    const struct sync_record *record = sync_ownership_record(c, slot);
+    return record != sync_own_record(c) && !primary_of(c, record->shard) ? record : nullptr;
+}
+
+bool sync_transfer_is_blocked(const struct cluster *c)
+{
+    SLOTS_EACH (slot, c->sync.transfer.assigned) {
+        if (blocker_of(c, slot))
+            return true;
+    }
+    return false;
+}
+
+/* Keys that were imported are the only current ones, so their slot stays. */
+static void blocked_slots_return(struct cluster *c)
+{
+    SLOTS_EACH (slot, c->sync.transfer.assigned) {
+        const struct sync_record *record = blocker_of(c, slot);
+        struct cluster_node *owner = record ? cluster_node_find(c, record->term.node) : nullptr;
+        if (owner && node_is_primary(owner) && c->env.slot_key_count(c->env.ctx, slot) == 0)
+            cluster_slot_set(c, slot, owner);
+    }
 }
 
 static void seizure_advance(struct cluster *c, const struct sync_record *record, bool sends)
@@ -175,13 +211,23 @@ void sync_bequest_take(struct cluster *c, struct cluster_node *sender, const str
 
 /* ---- each step ---- */
 
+/* A reply that waits for a record must fail before its command is undone. */
+static bool has_expired(const struct cluster *c)
+{
+    for (uint32_t i = 0; i < c->pending_count; i++)
+        if (c->pending[i].listed_until_us != 0)
+            return false;
+    return c->now_us >= c->sync.transfer.until_us;
+}
+
 void sync_transfer_advance(struct cluster *c)
 {
     struct sync_transfer *t = &c->sync.transfer;
     seized_slots_yield(c);
     if (t->until_us == 0)
         return;
-    if (c->now_us >= t->until_us || !node_is_primary(c->self)) {
+    if (has_expired(c) || !node_is_primary(c->self)) {
+        blocked_slots_return(c);
         memset(t, 0, sizeof(*t));
         c->sync.ownership.generation++;
         c->view_want = CLUSTER_WANT_NOW;

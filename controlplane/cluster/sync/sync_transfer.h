@@ -8,7 +8,7 @@
  *  - A command on the owner releases the slot.
  *  - A command on another primary seizes it, if the epochs would give it the slot. That primary
  *    asks the owner to release it. If all members of the owner's shard have failed, the primary
- *    removes the slot from their record itself.
+ *    removes the slot from their record itself. In a minority, it does so only after DELSLOTS.
  *
  * A release or seizure that has had no effect within the node timeout is undone. */
 #pragma once
@@ -22,6 +22,8 @@ void sync_transfer_moving(const struct cluster *c, uint8_t *slots);
 bool sync_transfer_is_ready(const struct cluster *c, const uint8_t *slots);
 /* Returns true if a seizure waits for its owner's record. */
 bool sync_transfer_seizes(const struct cluster *c, unsigned slot);
+/* Returns true if the record of a failed shard still lists a slot that a command has assigned. */
+bool sync_transfer_is_blocked(const struct cluster *c);
 /* This primary is about to follow its successor, which should take the slots that it still has. */
 void sync_transfer_bequeath(struct cluster *c, const struct cluster_node *successor);
 void sync_transfer_advance(struct cluster *c);

@@ -304,6 +304,32 @@ def reassigned_concurrently():
         await_reply(node, b"OK", "SET", tags[slot], 1)
 
 
+def reassigned_in_vain():
+    """SETSLOT fails, and changes nothing, in a minority and while a replica waits for its primary."""
+    for in_minority in True, False:
+        cluster, primary, replica = shard(*EVERYSEC, "aof-write-before-reply yes")
+        other, slot, primary_id = cluster.nodes[1], key_slot(KEY.encode()), primary.id()
+        value, _ = increment(primary, 5)
+        primary.kill()
+        replica.kill()
+        if not in_minority:
+            replica.start()
+        await_reply(other, b"master,fail", "CLUSTER", "NODES")
+        rest = [node.number for node in cluster.nodes if node != other]
+        isolation = partition.dropping("cut", [([other.number], rest), (rest, [other.number])])
+        with isolation if in_minority else contextlib.nullcontext():
+            time.sleep(5)
+            ok(other, "CLUSTER", "SETSLOT", slot, "IMPORTING", primary_id)
+            reply = other.call("CLUSTER", "SETSLOT", slot, "NODE", other.id())
+            expect("SETSLOT fails: %r" % reply, isinstance(reply, Error), True)
+            time.sleep(1)
+            expect("the slot's owner", slot_owners(other, cluster.nodes)[slot], primary)
+        primary.start()
+        if in_minority:
+            replica.start()
+        await_value([primary, replica], value)
+
+
 def replaced_shard():
     """The new primary gets the slots before it knows the cluster."""
     cluster, = clusters((3, 0))
@@ -413,5 +439,5 @@ def forced_failover():
 
 run_cases(outdated_replica, all_processes_crash, failed_replica, flapping_replica, unelectable_replica, eviction,
           site_loses_power, no_files, bounded_wait, interrupted_resync, foreign_file, restore_with_restart,
-          reassigned_slot, reassigned_with_old_record, reassigned_concurrently, replaced_shard, reads_when_down,
-          record_from_before_a_rollback, witnesses_roll_back, upgrade_and_rollback, target_without_replicas, forced_failover)
+          reassigned_slot, reassigned_with_old_record, reassigned_concurrently, reassigned_in_vain, replaced_shard,
+          reads_when_down, record_from_before_a_rollback, witnesses_roll_back, upgrade_and_rollback, target_without_replicas, forced_failover)
