@@ -144,6 +144,7 @@ struct sim_copy {
     struct copy_position durable_position;
     uint64_t fsync_us; /* of the next one */
     bool wants_resync;
+    bool led_without_record;   /* when it last stopped */
     struct sync_policy policy; /* of the newest view */
     struct sim_ack acks[SIM_ACKS];
     struct sim_write *held;    /* a list of the writes whose replies wait */

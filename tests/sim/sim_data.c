@@ -96,10 +96,11 @@ static void head_set(struct sim_node *node, struct sim_write *head)
     node->replica.offset = sim_write_offset(head);
 }
 
+/* Once its record is closed, a shard is asynchronous: its primary does not wait for other copies. */
 void sim_data_lose(struct sim_node *node, struct sim_write *head)
 {
     for (struct sim_write *w = node->replica.head; depth(w) > depth(head); w = w->parent)
-        w->holders &= ~(1u << node->index);
+        w->holders &= node->copy.led_without_record ? 0 : ~(1u << node->index);
     head_set(node, head);
 }
 

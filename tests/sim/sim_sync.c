@@ -76,6 +76,7 @@ void sim_sync_stopped(struct sim_node *node, enum sim_end how)
 {
     struct sim_copy *copy = &node->copy;
     position_fix(node, position_of(node));
+    copy->led_without_record = sim_node_is_primary(node) && !sim_sync_record(node);
     copy->held = nullptr;
     copy->wants_resync = false;
     copy->policy = (struct sync_policy){0};
