@@ -4,14 +4,15 @@ FROM $BASE
 
 COPY build-package/slotwire_*.deb /tmp/
 COPY configs/container/slotwire-* /usr/local/bin/
-# Any user ID can read the configuration, which contains no password, and write to the volume. The volume has no
-# sticky bit, which would keep a node from replacing the files of an earlier user.
+# Any user ID can read the configuration, which contains no password. The volume belongs to slotwire and to group 0,
+# which container runtimes give to a user ID that the image does not know.
 RUN apt-get update -q && \
     apt-get install -y -q --no-install-recommends /tmp/slotwire_*.deb redis-tools && \
     rm -rf /tmp/slotwire_*.deb /var/lib/apt/lists/* && \
     chmod 755 /usr/local/bin/slotwire-* && \
     chmod 644 /etc/slotwire/slotwire.conf && \
-    chmod 777 /var/lib/slotwire
+    chown slotwire:0 /var/lib/slotwire && \
+    chmod 770 /var/lib/slotwire
 
 USER slotwire
 VOLUME /var/lib/slotwire

@@ -6,6 +6,7 @@
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
+#include "file_mode.h"
 
 /* The records follow the header in their in-memory layout: the file never leaves this machine. */
 struct header {
@@ -68,7 +69,7 @@ void orphan_file_write(const char *path, bool (*next)(void *arg, struct tcp_orph
     struct tcp_orphan left;
     if (is_foreign(path) || !next(arg, &left))
         return;
-    int fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+    int fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, DATA_FILE_MODE);
     FILE *file = fd < 0 ? NULL : fdopen(fd, "w");
     if (file == NULL)
         return;

@@ -54,7 +54,9 @@ static int stdout_reopen(void)
 
 static int file_open(const char *path)
 {
-    return open(path, O_WRONLY | O_APPEND | O_CREAT | O_NONBLOCK | O_CLOEXEC, 0644);
+    /* The log can name keys and users. Log collectors read it through the group. */
+    constexpr mode_t LOG_FILE_MODE = S_IRUSR | S_IWUSR | S_IRGRP;
+    return open(path, O_WRONLY | O_APPEND | O_CREAT | O_NONBLOCK | O_CLOEXEC, LOG_FILE_MODE);
 }
 
 /* dir may change later; a name that is too long is not followed. */

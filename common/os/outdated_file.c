@@ -9,6 +9,7 @@
 #include <unistd.h>
 #include "check.h"
 #include "dir_sync.h"
+#include "file_mode.h"
 #include "file_write.h"
 #include "log.h"
 
@@ -48,7 +49,7 @@ static const char *marker_read(const char *marker, char text[TEXT_SIZE])
     struct stat directory = {0};
     (void)stat(current, &directory);
     snprintf(text, sizeof(text), "%s\n%llu\n", named, (unsigned long long)directory.st_ino);
-    int fd = open(marker, O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC, 0644);
+    int fd = open(marker, O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC, DATA_FILE_MODE);
     if (fd < 0)
         return false;
     bool written = dir_sync_of(marker) && file_write_all(fd, slice_str(text)) && fsync(fd) == 0;

@@ -19,6 +19,7 @@
 #include "config.h"
 #include "dir_restore.h"
 #include "dir_sync.h"
+#include "file_mode.h"
 #include "file_write.h"
 #include "log.h"
 #include "outdated_file.h"
@@ -51,7 +52,7 @@ bool aof_manifest_write(struct aof *a)
         return false;
     manifest_names(a, name, temporary);
     int fd = openat(a->folder_fd, temporary, O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC,
-                    0644);
+                    DATA_FILE_MODE);
     bool good = fd >= 0 && file_write_all(fd, slice_from(text, len)) && fsync(fd) == 0;
     uint64_t checksum = rdb_crc(0, text, len);
     free(text);
@@ -185,9 +186,9 @@ bool aof_base_copy(const struct aof *a, const char *source, const char *name)
     char temporary[RDB_TEMPORARY_SIZE];
     rdb_temporary_name(temporary, getpid());
     int from = open(source, O_RDONLY | O_CLOEXEC);
-    int to = from < 0
-                 ? -1
-                 : openat(a->folder_fd, temporary, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0644);
+    int to = from < 0 ? -1
+                      : openat(a->folder_fd, temporary, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC,
+                               DATA_FILE_MODE);
     bool good = to >= 0 && bytes_copy(to, from) &&
                 renameat(a->folder_fd, temporary, a->folder_fd, name) == 0;
     int why = errno;
@@ -324,7 +325,7 @@ static int lock_open(struct aof *a)
     snprintf(name, sizeof(name), "%s.lock", a->name);
     if (a->lock_fd >= 0)
         close(a->lock_fd);
-    a->lock_fd = openat(a->folder_fd, name, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0644);
+    a->lock_fd = openat(a->folder_fd, name, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, DATA_FILE_MODE);
     if (a->lock_fd >= 0)
         (void)!ftruncate(a->lock_fd, 1);
     else
@@ -376,7 +377,7 @@ static void aside_move(struct aside *s, const char *name)
     if (s->error != 0 || faccessat(dir_fd, name, F_OK, 0) != 0)
         return;
     snprintf(to, sizeof(to), "%s/%s", s->label, name);
-    if ((mkdirat(dir_fd, s->label, 0755) != 0 && errno != EEXIST) ||
+    if ((mkdirat(dir_fd, s->label, DATA_DIRECTORY_MODE) != 0 && errno != EEXIST) ||
         renameat(dir_fd, name, dir_fd, to) != 0)
         s->error = errno;
     else
@@ -471,7 +472,7 @@ bool aof_files_keep(const struct aof *a, char error[AOF_ERROR_SIZE])
     manifest_names(a, manifest, temporary);
     snprintf(label, sizeof(label), "before-rewrite-%lld-%llu", (long long)time(NULL),
              (unsigned long long)(aof_manifest_seq(&a->manifest, AOF_BASE) + newest->seq));
-    bool good = mkdirat(a->folder_fd, label, 0755) == 0;
+    bool good = mkdirat(a->folder_fd, label, DATA_DIRECTORY_MODE) == 0;
     for (size_t i = 0; i < a->manifest.count && good; i++)
         good = link_into(a, label, a->manifest.files[i].name);
     if (good && link_into(a, label, manifest) && subdirectory_sync(a, label)) {
@@ -527,7 +528,8 @@ static bool directory_open(struct aof *a, const char *path, bool creates,
     if (path[0] != '/' && !work_dir_restore(error))
         return false;
     /* Also if it exists: the process that created it may have died before it synced the parent. */
-    if (!creates || ((mkdir(path, 0755) == 0 || errno == EEXIST) && dir_sync_of(path)))
+    if (!creates ||
+        ((mkdir(path, DATA_DIRECTORY_MODE) == 0 || errno == EEXIST) && dir_sync_of(path)))
         a->folder_fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (a->folder_fd < 0) {
         snprintf(error, AOF_ERROR_SIZE, "cannot open the directory %.128s: %s", path,
@@ -636,8 +638,8 @@ bool aof_files_open(struct aof *a, enum aof_purpose purpose, char error[AOF_ERRO
 static bool incr_open(struct aof *a, const struct aof_file *file, int flags)
 {
     struct stat stat;
-    int fd =
-        openat(a->folder_fd, file->name, O_RDWR | O_APPEND | O_NOFOLLOW | O_CLOEXEC | flags, 0644);
+    int fd = openat(a->folder_fd, file->name, O_RDWR | O_APPEND | O_NOFOLLOW | O_CLOEXEC | flags,
+                    DATA_FILE_MODE);
     if (fd < 0)
         return false;
     if (fstat(fd, &stat) != 0) {

@@ -6,6 +6,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 #include "aof_files.h"
+#include "file_mode.h"
 #include "file_write.h"
 #include "log.h"
 #include "rdb_temporary.h"
@@ -64,11 +65,8 @@ void aof_keep_tail(const struct aof *a, const char *name, int fd, uint64_t offse
 {
     const int flags = O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC;
     char temporary[RDB_TEMPORARY_SIZE], kept[KEPT_NAME_SIZE];
-    struct stat source;
-    int copy = -1;
     rdb_temporary_name(temporary, getpid()); /* the next start deletes an interrupted copy */
-    if (fstat(fd, &source) == 0)
-        copy = openat(a->folder_fd, temporary, flags, source.st_mode & 0666);
+    int copy = openat(a->folder_fd, temporary, flags, DATA_FILE_MODE);
     if (copy >= 0 && rest_copy(copy, fd, offset) && keep(a, temporary, "tail", kept)) {
         log_warning("The end of %s, from offset %llu, is kept in %s/%s", name,
                     (unsigned long long)offset, a->folder, kept);

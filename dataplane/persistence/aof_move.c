@@ -11,6 +11,7 @@
 #include "aof_watch.h"
 #include "dir_restore.h"
 #include "dir_sync.h"
+#include "file_mode.h"
 #include "file_write.h"
 #include "log.h"
 
@@ -82,7 +83,7 @@ void aof_moved_forget(const struct aof *a)
 {
     char name[AOF_SUFFIXED_SIZE], temporary[AOF_SUFFIXED_SIZE];
     int fd = openat(a->folder_fd, aof_name_with(a, "moved.tmp", temporary),
-                    O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC, 0644);
+                    O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC, DATA_FILE_MODE);
     if (fd < 0)
         return false;
     char text[2 * PATH_MAX + 2];
@@ -124,7 +125,7 @@ void aof_path_set(struct aof *a, const char *path)
 static bool reference_create(struct aof *to, const char *folder, const char *path)
 {
     char name[AOF_SUFFIXED_SIZE], other[PATH_MAX];
-    if ((mkdir(folder, 0755) != 0 && errno != EEXIST) || !dir_sync_of(folder) ||
+    if ((mkdir(folder, DATA_DIRECTORY_MODE) != 0 && errno != EEXIST) || !dir_sync_of(folder) ||
         (to->folder_fd = dir_open(AT_FDCWD, folder)) < 0)
         return false;
     bool taken = faccessat(to->folder_fd, aof_name_with(to, "manifest", name), F_OK, 0) == 0 ||

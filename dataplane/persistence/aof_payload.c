@@ -15,7 +15,6 @@
 #include "persistence_worker.h"
 #include "repl_log.h"
 
-#define PERMISSION_BITS (S_IRWXU | S_IRWXG | S_IRWXO)
 #define FD_PATH_SIZE sizeof("/proc/self/fd/-2147483648")
 
 struct aof_payload {
@@ -39,11 +38,8 @@ void aof_payload_free(struct aof_payload *p)
 [[nodiscard]] static bool file_link(const struct aof *a, int fd)
 {
     char name[AOF_NAME_SIZE], source[FD_PATH_SIZE];
-    struct stat incr;
     aof_base_name(a, name);
     snprintf(source, sizeof(source), "/proc/self/fd/%d", fd);
-    if (fstat(a->fd, &incr) == 0)
-        (void)fchmod(fd, incr.st_mode & PERMISSION_BITS);
     if (!aof_keep_unlisted(a, name))
         return false;
     bool is_linked = linkat(AT_FDCWD, source, a->folder_fd, name, AT_SYMLINK_FOLLOW) == 0;

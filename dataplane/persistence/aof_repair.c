@@ -5,6 +5,7 @@
 #include <string.h>
 #include <unistd.h>
 #include "aof_files.h"
+#include "file_mode.h"
 #include "log.h"
 
 #define CHUNK_BYTES (256 << 10)
@@ -23,7 +24,7 @@ bool aof_doubt_note(const struct aof *a)
 {
     char name[AOF_NAME_SIZE + 16];
     unsynced_marker_name(a, name);
-    int fd = openat(a->folder_fd, name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0644);
+    int fd = openat(a->folder_fd, name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, DATA_FILE_MODE);
     if (fd >= 0)
         close(fd);
     (void)aof_directory_sync(a); /* the disk is already failing; the caller reports that */

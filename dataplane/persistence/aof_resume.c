@@ -9,6 +9,7 @@
 #include <unistd.h>
 #include "aof_files.h"
 #include "aof_rewrite.h"
+#include "file_mode.h"
 #include "file_write.h"
 #include "log.h"
 #include "persistence_worker.h"
@@ -82,8 +83,8 @@ void aof_resume_write(const struct aof *a)
         atomic_load_explicit(&a->failed, memory_order_relaxed))
         return;
     name_print(a, name);
-    int fd =
-        openat(a->folder_fd, name, O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC, 0644);
+    int fd = openat(a->folder_fd, name, O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC,
+                    DATA_FILE_MODE);
     /* Unlike the AOF's own fdatasync(), fsync() also makes the file's times durable. */
     if (fd < 0 || fsync(a->fd) != 0 || !line_print(a, &a->resume, line) ||
         !file_write_all(fd, slice_str(line)) || fsync(fd) != 0 || !aof_directory_sync(a))

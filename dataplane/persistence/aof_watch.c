@@ -12,6 +12,7 @@
 #include "aof_thread.h"
 #include "clock.h"
 #include "dir_restore.h"
+#include "file_mode.h"
 #include "log.h"
 #include "rdb_crc.h"
 #include "work_dir.h"
@@ -112,7 +113,7 @@ static bool lock_restore(struct aof *a, int folder_fd, char error[AOF_ERROR_SIZE
     aof_name_with(a, "lock", name);
     if (a->lock_fd >= 0 && path_check(folder_fd, name, a->lock_fd) == PATH_SAME)
         return true;
-    int fd = openat(folder_fd, name, O_RDWR | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0644);
+    int fd = openat(folder_fd, name, O_RDWR | O_CREAT | O_NOFOLLOW | O_CLOEXEC, DATA_FILE_MODE);
     if (fd < 0) {
         snprintf(error, AOF_ERROR_SIZE, "cannot create %.200s: %s", name, strerror(errno));
         return false;

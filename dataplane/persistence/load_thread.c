@@ -12,6 +12,7 @@
 #include "clock.h"
 #include "config.h"
 #include "eviction_policy.h"
+#include "file_mode.h"
 #include "file_write.h"
 #include "functions.h"
 #include "hash_slots.h"
@@ -125,7 +126,7 @@ static void copy_append(struct load *l, struct slice bytes)
 {
     int *fd = &l->result.copy;
     if (l->options.copies && l->bytes == 0)
-        *fd = open(".", O_TMPFILE | O_WRONLY | O_CLOEXEC, 0600);
+        *fd = open(".", O_TMPFILE | O_WRONLY | O_CLOEXEC, DATA_FILE_MODE);
     if (*fd < 0)
         return;
     if (file_write_all(*fd, bytes)) {

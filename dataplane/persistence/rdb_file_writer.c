@@ -14,6 +14,7 @@
 #include "check.h"
 #include "config.h"
 #include "dir_sync.h"
+#include "file_mode.h"
 #include "file_write.h"
 #include "log.h"
 #include "persistence_worker.h"
@@ -83,7 +84,7 @@ static void file_open(struct rdb_writer_thread *t)
         return;
     t->folder_fd = dir_open(t->place_fd, ".");
     if (t->folder_fd >= 0)
-        t->fd = openat(t->folder_fd, t->temporary, flags, 0644);
+        t->fd = openat(t->folder_fd, t->temporary, flags, DATA_FILE_MODE);
     if (t->fd < 0)
         fail(t, "can't create the temporary file");
     else

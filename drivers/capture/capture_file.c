@@ -14,6 +14,7 @@
 #include <rte_mbuf.h>
 #include "capture_queue.h"
 #include "check.h"
+#include "file_mode.h"
 #include "offload.h"
 #include "pcapng_block.h"
 #include "version.h"
@@ -169,7 +170,7 @@ bool capture_file_open(struct capture_file *file, const char *name, uint16_t por
                        const char *port_name, char err[CAPTURE_ERROR_SIZE])
 {
     memset(file, 0, sizeof(*file));
-    file->fd = open(name, O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, 0600);
+    file->fd = open(name, O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, DATA_FILE_MODE);
     if (file->fd < 0) {
         snprintf(err, CAPTURE_ERROR_SIZE, "can't create '%s': %s", name, strerror(errno));
         return false;

@@ -11,6 +11,7 @@
 #include <unistd.h>
 #include "backup_files.h"
 #include "dir_sync.h"
+#include "file_mode.h"
 #include "payload.h"
 #include "request.h"
 
@@ -55,8 +56,8 @@ static bool directory_make(const char *path, bool dry_run)
 {
     if (dry_run && access(path, F_OK) != 0 && errno == ENOENT && parent_is_writable(path))
         return true;
-    bool exists =
-        dry_run ? access(path, W_OK | X_OK) == 0 : mkdir(path, 0700) == 0 || errno == EEXIST;
+    bool exists = dry_run ? access(path, W_OK | X_OK) == 0
+                          : mkdir(path, DATA_DIRECTORY_MODE) == 0 || errno == EEXIST;
     DIR *directory = exists ? opendir(path) : NULL;
     if (!directory)
         return TOOL_FAIL("Cannot create %s: %s", path, strerror(errno));
@@ -77,7 +78,8 @@ static bool disk_check(struct backup *b, bool ok)
 static int file_create(struct backup *b, const char *name)
 {
     b->file = backup_file_add(&b->files, b->directory, name);
-    int fd = b->file ? open(b->file->path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600) : -1;
+    int fd =
+        b->file ? open(b->file->path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, DATA_FILE_MODE) : -1;
     if (!disk_check(b, fd >= 0) && b->file)
         b->file->path[0] = '\0'; /* it may be a concurrent run's file, which must not be deleted */
     return fd;

@@ -98,6 +98,10 @@ def test_shared_interface(image, bpf_capability, user=None):
     image.write("/etc/group", "slotwire:x:54321:\n")
     image.write("/etc/root_secret", PASSWORD)
     (image.root / "etc/root_secret").chmod(0o600)
+    if user:  # as Kubernetes does for fsGroup
+        volume = image.work / f"xdp_{bpf_capability}"
+        volume.mkdir()
+        os.chown(volume, 0, int(user.split(":")[-1]))
     node = start(image, "--nic", "af_xdp:eth0,shared", "--hugepages", "no", name=f"xdp_{bpf_capability}", user=0,
                  environment={"SLOTWIRE_PASSWORD_FILE": "/etc/root_secret", "SLOTWIRE_USER": user or ""},
                  capabilities=f"-all,+setuid,+setgid,+{bpf_capability},+net_admin,+net_raw,+ipc_lock")

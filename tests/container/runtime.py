@@ -19,6 +19,7 @@ from tests.lib.cluster import Failed, expect, within
 ROOT = Path(__file__).resolve().parents[2]
 PATIENCE = 180  # seconds
 VOLUME_MODE = int(re.search(r"chmod (\d+) /var/lib/slotwire", Path(ROOT, "Containerfile").read_text())[1], 8)
+IMAGE_USER = 54321  # slotwire
 CONFIG = (ROOT / "configs/slotwire.conf.in").read_text().replace("@data@", "/var/lib/slotwire").replace(
     "@log@", "/var/log/slotwire")
 # The leak checker needs ptrace, which a user may be denied.
@@ -65,7 +66,9 @@ class Container:
         self.environment = {**ENVIRONMENT, **(environment or {})}
         self.netns = f"c{len(image.containers)}"
         self.volume, self.output = image.work / name, image.work / f"{self.netns}.log"
-        self.volume.mkdir(exist_ok=True)
+        if not self.volume.exists():
+            self.volume.mkdir()
+            os.chown(self.volume, IMAGE_USER, 0)
         self.volume.chmod(VOLUME_MODE)
         # The MAC address follows the IP address, so that the neighbours' ARP entries remain valid.
         shell("""ip netns add $1; ip link add $1 master pods up type veth peer name eth0 address $3 netns $1
@@ -82,7 +85,8 @@ class Container:
         image.containers.append(self)
 
     def as_user(self):
-        return ["setpriv", "--reuid", self.user, "--regid", self.user, "--clear-groups", "--no-new-privs",
+        """A runtime gives group 0 to a user that the image does not know."""
+        return ["setpriv", "--reuid", self.user, "--regid", "0", "--clear-groups", "--no-new-privs",
                 *(f"--{name}={self.capabilities}" for name in ("bounding-set", "inh-caps", "ambient-caps"))]
 
     def pid(self):

@@ -37,10 +37,11 @@ test_single_nodes() {
   eventually replies DENIED ping
   eventually replies_inside PONG ping
   [ "$(podman exec node stat -c %U /proc/1)" = slotwire ] || fail "the node does not run as the user slotwire"
+  [ "$(podman exec node stat -c %a /var/lib/slotwire)" = 770 ] || fail "the volume is open to other users"
   node_stop
 
   say "== any user, read-only, without capabilities, with a secret"
-  local confined=(--user 4711:4711 --read-only --read-only-tmpfs=false --cap-drop ALL -v data:/var/lib/slotwire)
+  local confined=(--user 4711:0 --read-only --read-only-tmpfs=false --cap-drop ALL -v data:/var/lib/slotwire)
   echo 'a secret' > "$work/secret"
   podman secret create password "$work/secret" > /dev/null
   podman run -d --name node -p 127.0.0.1:6379:6379 "${confined[@]}" --secret password \

@@ -9,6 +9,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 #include "dir_sync.h"
+#include "file_mode.h"
 #include "file_write.h"
 #include "log.h"
 #include "nodes_conf.h"
@@ -100,7 +101,7 @@ static bool lock_take(struct nodes_file *f, char *err)
 {
     if (f->lock_fd >= 0 && path_check(f->folder_fd, f->lock_name, f->lock_fd) == PATH_SAME)
         return true;
-    int fd = openat(f->folder_fd, f->lock_name, O_RDONLY | O_CREAT | O_CLOEXEC, 0644);
+    int fd = openat(f->folder_fd, f->lock_name, O_RDONLY | O_CREAT | O_CLOEXEC, DATA_FILE_MODE);
     if (fd < 0)
         return fail(f, err, "can't open the lock file");
     if (!lock(f, f->lock_name, &fd, err)) {
@@ -291,7 +292,7 @@ static bool foreign_keep(struct nodes_file *f, char *err)
 [[nodiscard]] static bool write_tmp(struct nodes_file *f, struct slice text, char *err)
 {
     int flags = O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC;
-    int fd = openat(f->folder_fd, f->tmp_name, flags, 0644);
+    int fd = openat(f->folder_fd, f->tmp_name, flags, DATA_FILE_MODE);
     if (fd < 0)
         return fail(f, err, "can't create the temporary file");
     bool done = true;

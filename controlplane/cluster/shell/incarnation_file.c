@@ -9,6 +9,7 @@
 #include <unistd.h>
 #include "aof_position.h"
 #include "dir_sync.h"
+#include "file_mode.h"
 #include "handover_record.h"
 #include "numbers.h"
 
@@ -62,7 +63,7 @@ uint64_t incarnation_file_read(const char *path, const char *subject, bool *touc
 bool incarnation_file_write(const char *path, uint64_t incarnation, const char *subject)
 {
     struct stat file;
-    int fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0644);
+    int fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, DATA_FILE_MODE);
     if (fd < 0)
         return false;
     bool written = fstat(fd, &file) == 0 &&
@@ -95,6 +96,6 @@ bool position_file_write(const char *path, int *fd, uint64_t incarnation, uint64
 {
     const uint64_t words[2] = {htole64(position), htole64(incarnation)};
     if (*fd < 0)
-        *fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0644);
+        *fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, DATA_FILE_MODE);
     return *fd >= 0 && pwrite(*fd, words, sizeof(words), 0) == (ssize_t)sizeof(words);
 }

@@ -8,6 +8,7 @@
 #include <string.h>
 #include <unistd.h>
 #include "dir_sync.h"
+#include "file_mode.h"
 #include "log.h"
 #include "reserve.h"
 #include "work_dir.h"
@@ -26,7 +27,7 @@ struct marker_job {
 {
     static const char text[] =
         "Replicas of this node have data that is in no file here: see empty-primary-restart.\n";
-    int fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0644);
+    int fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, DATA_FILE_MODE);
     if (fd < 0)
         return errno;
     int error = write(fd, text, sizeof(text) - 1) < 0 ? errno : 0;

@@ -3,10 +3,11 @@
 #include <fcntl.h>
 #include <stdlib.h>
 #include <unistd.h>
+#include "file_mode.h"
 
 int temp_file_open(void)
 {
-    int fd = open(".", O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);
+    int fd = open(".", O_TMPFILE | O_RDWR | O_CLOEXEC, DATA_FILE_MODE);
     if (fd >= 0)
         return fd;
     char name[] = "slotwire-sync-XXXXXX"; /* for file systems without O_TMPFILE */

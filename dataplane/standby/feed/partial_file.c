@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include "beside.h"
 #include "dir_sync.h"
+#include "file_mode.h"
 #include "file_write.h"
 #include "persistence_worker.h"
 #include "rdb_crc.h"
@@ -68,7 +69,7 @@ static bool append(struct partial_state *s, int fd, const void *bytes, size_t le
 /* The file is opened by its name each time, so a write fails if the operator has removed it. */
 [[nodiscard]] static bool bytes_store(struct partial_write *w, const char *name, int flags)
 {
-    int fd = open(name, O_WRONLY | O_NOFOLLOW | O_CLOEXEC | flags, 0644);
+    int fd = open(name, O_WRONLY | O_NOFOLLOW | O_CLOEXEC | flags, DATA_FILE_MODE);
     if (fd < 0)
         return false;
     bool ok = append(&w->state, fd, w->bytes, w->len) &&
