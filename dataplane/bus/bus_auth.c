@@ -2,11 +2,8 @@
 #include <stdlib.h>
 #include "bus_end.h"
 #include "cluster_secret.h"
-#include "log.h"
 #include "metrics.h"
 #include "tls_context.h"
-
-#define LOG_INTERVAL_US 10000000
 
 struct pending {
     TAILQ_ENTRY(pending) entry;
@@ -23,7 +20,6 @@ struct bus_auth {
     TAILQ_HEAD(pending_list, pending) waiting; /* oldest first */
     unsigned count;
     uint64_t config_version; /* that the links were last checked against */
-    uint64_t log_due_us;
     bool ended;
 };
 
@@ -53,14 +49,7 @@ static struct stream *pending_release(struct pending *p)
 
 static void failure_note(const struct pending *p, const char *why)
 {
-    struct bus_auth *a = p->auth;
-    metric_inc(bus_auth_failures);
-    if (a->worker->now_us < a->log_due_us)
-        return;
-    a->log_due_us = a->worker->now_us + LOG_INTERVAL_US;
-    log_warning("Cluster bus: a link from %s was not authenticated: %s. bus_auth_failures in INFO "
-                "counts such links",
-                p->address, why);
+    bus_auth_failure_note(p->auth->links, true, p->address, why);
 }
 
 static void reject(struct pending *p, const char *why)

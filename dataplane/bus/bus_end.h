@@ -16,6 +16,7 @@ struct bus_end {
     struct stream *stream; /* NULL: not opened, or ended */
     TAILQ_ENTRY(bus_end) in_all, in_ready, in_starved, in_strangers, in_shard_list;
     bool connecting, known, eof, end_seen;
+    bool heard;          /* a valid message has arrived */
     bool ready, starved; /* in these lists */
     bool stranger;
     uint64_t silent_until_us; /* a stranger */
@@ -64,6 +65,8 @@ struct bus_links {
     uint64_t ran_us;        /* as in bus_mail.h */
     uint64_t logged_us;     /* the last line about a peer's fault */
     uint32_t unlogged;      /* faults since */
+    /* By direction, inbound last, so that a flood of connections hides no failure of our own. */
+    uint64_t auth_log_due_us[2];
     bool answered;          /* since bus_links_answered() was asked */
     bool ended;
 };
@@ -76,6 +79,11 @@ void bus_ends_feed(struct bus_links *l);
 /* The stream ends now; control is told why. */
 void bus_end_reset(struct bus_end *e, enum stream_end why);
 void bus_end_close(struct bus_end *e);
+/* Counts a link that has failed to authenticate, and logs at most one in each direction every few
+ * seconds. */
+void bus_auth_failure_note(struct bus_links *l, bool inbound, const char *peer, const char *why);
+/* Call it when the peer ends the link. Notes a failure if that is its only answer to this node. */
+void bus_end_rejection_note(const struct bus_end *e);
 /* A valid message came. */
 void bus_end_heard(struct bus_end *e);
 void bus_end_known(struct bus_end *e);

@@ -1,10 +1,16 @@
 #include "bus_link.h"
+#include <stdio.h>
 #include <stdlib.h>
 #include "bus_end.h"
 #include "check.h"
+#include "cluster_secret.h"
+#include "ip_addr.h"
+#include "log.h"
 #include "metrics.h"
 
 #define DELIVER_AGAIN_US 100
+
+constexpr uint64_t AUTH_LOG_INTERVAL_US = 10000000;
 
 /* ---- lists ---- */
 
@@ -54,6 +60,7 @@ static void stranger_remove(struct bus_end *e)
 
 void bus_end_heard(struct bus_end *e)
 {
+    e->heard = true;
     if (!e->stranger)
         return;
     stranger_remove(e);
@@ -135,6 +142,40 @@ void bus_end_close(struct bus_end *e)
     s->ops->close(s);
 }
 
+/* ---- failed authentication ---- */
+
+void bus_auth_failure_note(struct bus_links *l, bool inbound, const char *peer, const char *why)
+{
+    uint64_t now_us = l->config.worker->now_us;
+    metric_inc(bus_auth_failures);
+    if (now_us < l->auth_log_due_us[inbound])
+        return;
+    l->auth_log_due_us[inbound] = now_us + AUTH_LOG_INTERVAL_US;
+    log_warning("Cluster bus: a link %s %s was not authenticated: %s. bus_auth_failures in INFO "
+                "counts such links",
+                inbound ? "from" : "to", peer, why);
+}
+
+/* A peer gives no reason to a node that it does not trust, so the message lists the causes. */
+void bus_end_rejection_note(const struct bus_end *e)
+{
+    if (e->link->inbound || e->heard)
+        return;
+    struct ip_addr address;
+    char host[IP_ADDR_TEXT_SIZE], peer[IP_ADDR_TEXT_SIZE + sizeof(" port 65535")];
+    memcpy(address.b, e->link->address, sizeof(address.b));
+    ip_addr_format(&address, host);
+    snprintf(peer, sizeof(peer), "%s port %u", host, e->link->port);
+    const char *why = "the peer closed it without a reply, and may require a cluster secret or "
+                      "a certificate";
+    if (e->connecting && cluster_secret_outgoing() != SECRET_NONE)
+        why = "the handshake has failed. The peer needs the same cluster secret and tls-cluster, "
+              "and Redis and Valkey support no secret";
+    else if (e->connecting)
+        why = "the handshake has failed. The peer needs tls-cluster and a trusted certificate";
+    bus_auth_failure_note(e->all, false, peer, why);
+}
+
 /* ---- what the stream tells ---- */
 
 /* "10.0.0.1:4711" and "[::1]:80" without the port. */
@@ -188,6 +229,11 @@ static void on_eof(struct stream *s)
 
 static void on_ended(struct stream *s, enum stream_end why)
 {
+    const struct bus_end *e = s->user;
+    /* The other causes mean that the peer is down or unreachable. TLS reports its errors as
+     * STREAM_END_ABORTED. */
+    if (why == STREAM_END_RESET || (e->connecting && why == STREAM_END_ABORTED))
+        bus_end_rejection_note(e);
     end_gone(s->user, why);
 }
 

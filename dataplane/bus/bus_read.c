@@ -331,6 +331,23 @@ static void take_frame(struct bus_end *e, struct slice bytes)
 
 /* ---- the stream ---- */
 
+/* Rejects an incoming link that starts with a TLS handshake, which bus_auth.h would have taken if
+ * this node had a secret. Returns true if it did. */
+static bool handshake_reject(struct bus_end *e, struct slice piece)
+{
+    constexpr uint8_t TLS_HANDSHAKE_RECORD = 22;
+    char peer[STREAM_NAME_SIZE];
+    if (e->heard || !e->link->inbound || e->framer.size > 0 ||
+        piece.data[0] != TLS_HANDSHAKE_RECORD)
+        return false;
+    e->stream->ops->name_peer(e->stream, peer);
+    bus_auth_failure_note(e->all, true, peer,
+                          "the peer uses a cluster secret or tls-cluster, and this node does not");
+    metric_inc(bus_links_refused);
+    bus_end_reset(e, STREAM_END_ABORTED);
+    return true;
+}
+
 /* A valid frame or a part of one, at most what is contiguous. False: nothing was there. */
 static bool step(struct bus_end *e)
 {
@@ -338,7 +355,7 @@ static bool step(struct bus_end *e)
     struct slice rest = piece;
     struct bus_limits limits = limits_of(e);
     enum bus_reason why;
-    if (piece.len == 0)
+    if (piece.len == 0 || handshake_reject(e, piece))
         return false;
     enum bus_verdict v = bus_framer_take(&e->framer, &rest, &limits, &frame, &why);
     framer_count(e);
@@ -366,8 +383,10 @@ bool bus_end_turn(struct bus_end *e, uint32_t *steps)
             return false;
         if (step(e))
             continue;
-        if (e->stream && e->eof)
+        if (e->stream && e->eof) {
+            bus_end_rejection_note(e);
             bus_end_close(e);
+        }
         return false;
     }
     return true;

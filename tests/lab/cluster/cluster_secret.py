@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""cluster_secret.py certificates|rotation: names in certificates and the cluster secret on real processes, or changes
-of the secret. The last node of the lab is an outsider."""
+"""cluster_secret.py certificates|rotation|mismatch: names in certificates and the cluster secret on real processes, changes
+of the secret, or the reports of nodes whose secrets differ. The last node of the lab is an outsider."""
 import contextlib
 import socket
 import ssl
@@ -56,6 +56,34 @@ def expect_excluded(outsider, member, port):
     expect("the member's table", table(member), before)
     expect("nodes that the outsider knows", len(table(outsider)), 1)
     expect("messages that it has received", number(outsider, "bus_frames_received"), received)
+
+
+def test_both_sides_report(one, other):
+    """Only one node connects in each case, so each side must notice the failure by itself."""
+    for secrets in (FIRST, SECOND), (FIRST, "none"), ("none", FIRST), (FIRST, None):
+        for node, secret in zip((one, other), secrets):
+            if secret:
+                load(node, secret)
+            else:
+                ok(node, "CONFIG", "SET", "cluster-secret-file", "")
+                node.stop()
+                node.start()
+        time.sleep(11)  # the handshakes expire, and the log takes another line
+        sides = (one, b"a link to " + other.host.encode()), (other, b"a link from " + one.host.encode())
+        before = [(number(node, "bus_auth_failures"), node.lab("log").count(line)) for node, line in sides]
+        ok(one, "CLUSTER", "MEET", other.host, 6379)
+        for (node, line), (failures, lines) in zip(sides, before):
+            within(10, f"{node} counts and logs {secrets}",
+                   lambda: number(node, "bus_auth_failures") > failures and node.lab("log").count(line) > lines)
+    load(one, "none")
+    time.sleep(3)
+    before = [number(node, "bus_auth_failures") for node in (one, other)]
+    ok(one, "CLUSTER", "MEET", other.host, 6379)
+    within(10, "the nodes meet", lambda: len(table(one)) == len(table(other)) == 2)
+    other.kill()
+    time.sleep(3)
+    expect("failures with a peer that matches or is down", number(one, "bus_auth_failures"), before[0])
+    other.start()
 
 
 def auth_calls(node):
@@ -229,4 +257,5 @@ def certificates():
     ok(outsider, "CLUSTER", "RESET")
 
 
-end_with({"rotation": rotation, "certificates": certificates}[sys.argv[1]])
+end_with({"rotation": rotation, "certificates": certificates,
+          "mismatch": lambda: test_both_sides_report(Ours(1), Ours(2))}[sys.argv[1]])
