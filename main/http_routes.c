@@ -186,12 +186,11 @@ static const struct http_route table[] = {
 /* A password does not protect this port, so it does not lift protected mode here. */
 static bool admits(void *arg, const char *peer, const struct stream *client)
 {
-    struct machine *m = ((struct http_routes *)arg)->machine;
     const char *allowed = config_get()->metrics_allow;
     if (allowed[0] != '\0')
         return priority_subnets_include(allowed, peer);
     return !config_get()->protected_mode ||
-           (client != NULL && protected_mode_trusts(&m->node, machine_autoconf_network(m), client));
+           (client != NULL && protected_mode_trusts(config_get(), client));
 }
 
 void http_routes_init(struct http_routes *routes)

@@ -1,17 +1,19 @@
 #include "lockout.h"
+#include "config_kernel.h"
 #include "config_lease.h"
 #include "users_serve.h"
 
 const char lockout_warning[] =
-    "WARNING: protected mode will reject clients that connect through the gateway with -DENIED, "
+    "WARNING: protected mode will reject clients and replicas on other hosts with -DENIED, "
     "because the default user has no password. Set a password (requirepass, or the ACL rule for "
     "'default' if there is one), or set protected-mode no on a trusted network";
 
-static bool protects_routed_node(const struct config *config)
+static bool protects_networked_node(const struct config *config)
 {
-    return config->protected_mode &&
-           (config->gateway[0] != '\0' || config->gateway6[0] != '\0' ||
-            config->routes[0] != '\0' || config_uses_dhcp(config) || config->ip6_accept_ra);
+    bool is_routed = config->gateway[0] != '\0' || config->gateway6[0] != '\0' ||
+                     config->routes[0] != '\0' || config_uses_dhcp(config) || config->ip6_accept_ra;
+    return config->protected_mode && !config->kernel_sockets &&
+           (is_routed || !config_uses_tap(config));
 }
 
 /* As in users_file_apply(), requirepass applies only if the default user is not defined. */
@@ -28,7 +30,7 @@ bool lockout_at_startup(const struct config *config)
 {
     char err[USERS_ERROR_SIZE];
     struct users_file users = {0};
-    if (!protects_routed_node(config))
+    if (!protects_networked_node(config))
         return false;
     /* machine_check() reports invalid users. */
     bool valid =
@@ -42,5 +44,5 @@ bool lockout_at_startup(const struct config *config)
 
 bool lockout_is_active(void)
 {
-    return protects_routed_node(config_get()) && users_get()->rows[0].rules->any_password;
+    return protects_networked_node(config_get()) && users_get()->rows[0].rules->any_password;
 }

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# --test-config warns if protected mode will reject routed clients, and only then. Needs no root.
+# --test-config warns if protected mode will reject the clients of a port, and only then. Needs no root.
 set -euo pipefail
 node=$(realpath "$1")
 dir=$(mktemp -d)
@@ -21,6 +21,8 @@ routed=(--protected-mode yes --gateway 10.77.0.254)
 check 1 "${routed[@]}"
 check 1 --protected-mode yes --gateway6 fd77::fe
 check 1 "${routed[@]}" --gateway6 fd77::fe
+check 1 --gateway 10.77.0.254
+check 1 --nic af_packet:lo
 check 0 --protected-mode yes
 check 0 "${routed[@]}" --protected-mode no
 check 0 "${routed[@]}" --requirepass secret

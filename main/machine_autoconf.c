@@ -309,11 +309,6 @@ bool machine_autoconf_begin(struct machine *m)
     return true;
 }
 
-const struct netif_config *machine_autoconf_network(const struct machine *m)
-{
-    return m->autoconf != NULL ? &m->autoconf->network : &m->lcores[0]->config.net;
-}
-
 bool machine_autoconf_waits(const struct machine *m)
 {
     const struct machine_autoconf *a = m->autoconf;

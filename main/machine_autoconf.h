@@ -12,8 +12,6 @@ struct netif_config;
  * configuration enables one of the protocols. Returns false if there is no memory. */
 bool machine_autoconf_begin(struct machine *m);
 void machine_autoconf_tick(struct machine *m, uint64_t now_us);
-/* Returns the node's current addresses. */
-const struct netif_config *machine_autoconf_network(const struct machine *m);
 /* Returns true if the node uses DHCP and has no lease. */
 bool machine_autoconf_waits(const struct machine *m);
 /* Writes the INFO fields of the enabled protocols. Any thread. */

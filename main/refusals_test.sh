@@ -149,8 +149,9 @@ rm b.conf
 "$node" --test-config a.conf --gateway 10.78.0.1 | grep -q 'gateway 10.78.0.1 is outside the node' ||
   { echo "FAILED: a gateway outside"; failed=1; }
 "$node" --test-config a.conf --gateway 10.77.0.254 | grep -q outside && { echo "FAILED: a gateway inside"; failed=1; }
-"$node" --test-config a.conf | grep -q "WARNING: any client that reaches this node" || { echo "FAILED: no password, no word"; failed=1; }
-"$node" --test-config a.conf --protected-mode yes --rename-command CONFIG "" | grep -q WARNING &&
+"$node" --test-config a.conf --protected-mode no | grep -q "WARNING: any client that reaches this node" ||
+  { echo "FAILED: no password, no word"; failed=1; }
+"$node" --test-config a.conf --rename-command CONFIG "" | grep -q WARNING &&
   { echo "FAILED: a warning in protected mode"; failed=1; }
 # Without a pid file it starts as well, and the check says so.
 "$node" --test-config a.conf --pidfile /no/such/folder/pid | grep -q "can't write pidfile '/no/such/folder/pid': No such" ||

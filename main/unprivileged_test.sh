@@ -28,7 +28,8 @@ tap_needs=0
 # exec_node USER CAPABILITIES NIC [DIRECTIVE...]
 exec_node() {
   exec setpriv --reuid "$1" --regid "$1" --clear-groups ${2:+--inh-caps "$2" --ambient-caps "$2"} "$work/slotwire" \
-    --nic "$3" --ip 10.77.0.1/24 --dir "$work" --hugepages no --packet-buffers 8192 --save '' "${@:4}" &> "$work/output"
+    --nic "$3" --ip 10.77.0.1/24 --dir "$work" --hugepages no --packet-buffers 8192 --save '' \
+    --protected-mode no "${@:4}" &> "$work/output"
 }
 eventually() {
   local until=$((SECONDS + 60))

@@ -67,10 +67,10 @@ struct config {
     struct output_limit client_output_limit[CLIENT_CLASSES];
     char *renames; /* rename-command: config_rename_next(); never NULL */
     char *users;   /* user: words, a line feed behind each, two behind a user; never NULL */
-    uint32_t notify_events;                /* notify-keyspace-events: enum notify_class */
-    bool save_given;                       /* by the file or the command line */
-    bool kernel_sockets;                   /* nic is "kernel": the node has no DPDK port */
-    bool bind_given, protected_mode_given; /* otherwise their values depend on nic */
+    uint32_t notify_events;   /* notify-keyspace-events: enum notify_class */
+    bool save_given;          /* by the file or the command line */
+    bool kernel_sockets;      /* nic is "kernel": the node has no DPDK port */
+    bool bind_given;          /* otherwise its value depends on nic */
     uint32_t floating_named;  /* bits, by the places in floating_ip: config_floating_named() */
     bool logs_short_commands; /* by config_publish(): see CONFIG_SHORT_COMMAND_US */
     uint64_t version;         /* by config_publish(), ascending; an address may come again */

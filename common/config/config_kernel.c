@@ -42,6 +42,12 @@ bool config_has_port(const struct config *config)
     return strcasecmp(config->nic, "kernel") != 0;
 }
 
+bool config_uses_tap(const struct config *config)
+{
+    static const char kind[] = "tap:";
+    return strncmp(config->nic, kind, strlen(kind)) == 0;
+}
+
 bool config_shares_interface(const struct config *config)
 {
     static const char kind[] = "af_xdp:";
@@ -60,12 +66,9 @@ bool config_shared_bus_needs_secret(const struct config *config)
 void config_kernel_follow(struct config *config, const char *name)
 {
     config->bind_given |= strcmp(name, "bind") == 0;
-    config->protected_mode_given |= strcmp(name, "protected-mode") == 0;
     if (strcmp(name, "nic") != 0)
         return;
     config->kernel_sockets = !config_has_port(config) || config_shares_interface(config);
-    if (!config->protected_mode_given)
-        config->protected_mode = config->kernel_sockets;
     if (!config->bind_given) {
         free(config->bind);
         config->bind = must_strdup(config->kernel_sockets ? "* -::*" : "");

@@ -190,6 +190,24 @@ bool kernel_socket_peer_is_loopback(int fd)
     return ip_addr_is4(&ip) ? ip.b[12] == IN_LOOPBACKNET : ip_addr_equal(&ip, &loopback6);
 }
 
+/* The kernel reaches such an address from that same address. A bind() would prove nothing with
+ * ip_nonlocal_bind, and getifaddrs() can wait for the RTNL lock. */
+bool kernel_socket_is_own_address(const struct ip_addr *address)
+{
+    constexpr uint16_t DISCARD_PORT = 9;
+    union address to;
+    struct ip_addr source;
+    uint16_t port;
+    socklen_t len = address_from(address, DISCARD_PORT, &to);
+    int fd = socket(to.any.sa_family, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+    if (fd < 0)
+        return false;
+    bool is_own = connect(fd, &to.any, len) == 0 && end_get(fd, false, &source, &port) &&
+                  ip_addr_equal(&source, address);
+    close(fd);
+    return is_own;
+}
+
 /* ---- options ---- */
 
 uint32_t kernel_socket_age_ms(int fd)

@@ -36,6 +36,9 @@ bool kernel_socket_name_peer(int fd, char *text, size_t size);
 /* Returns true if the peer's address is in 127.0.0.0/8 or is ::1. The kernel drops packets from the
  * network that have such a source. */
 bool kernel_socket_peer_is_loopback(int fd);
+/* Returns true if the kernel has this address, and uses it as a source. Sends nothing and does not
+ * block. Returns false if it cannot find out, as for a link-local address. */
+bool kernel_socket_is_own_address(const struct ip_addr *address);
 
 /* For a connection that has sent no data: returns the time since its handshake, to a tick of the
  * kernel's timer, or 0 if it is unknown. */

@@ -120,22 +120,3 @@ const char *repl_failover_state_name(enum repl_failover_state state)
     CHECK(state < count_of(names));
     return names[state];
 }
-
-bool repl_host_is_known(struct repl_shared *shared, const char *host)
-{
-    uint64_t hash = key_hash(slice_str(host));
-    for (unsigned i = 0; i < REPL_HOSTS_MAX; i++) {
-        if (atomic_load_explicit(&shared->hosts[i], memory_order_relaxed) == hash)
-            return true;
-    }
-    return false;
-}
-
-void repl_host_note(struct repl_shared *shared, const char *host)
-{
-    if (repl_host_is_known(shared, host))
-        return;
-    unsigned at = atomic_fetch_add_explicit(&shared->hosts_next, 1, memory_order_relaxed);
-    atomic_store_explicit(&shared->hosts[at % REPL_HOSTS_MAX], key_hash(slice_str(host)),
-                          memory_order_relaxed);
-}

@@ -43,7 +43,6 @@ enum repl_failover_state {
     REPL_FAILOVER_IN_PROGRESS,  /* "failover-in-progress": PSYNC FAILOVER was sent */
 };
 
-#define REPL_HOSTS_MAX 64
 
 struct repl_view {
     uint64_t version;
@@ -116,14 +115,7 @@ struct repl_shared {
     struct repl_incoming incoming;
     struct copy_tracker copy;
     struct repl_replica replicas[REPL_REPLICAS_MAX];
-    /* Where replicas have come from, the latest, hashed: protected-mode lets them come again. */
-    _Atomic(uint64_t) hosts[REPL_HOSTS_MAX];
-    _Atomic(uint32_t) hosts_next;
 };
-
-/* Any lcore; host without its port. */
-void repl_host_note(struct repl_shared *shared, const char *host);
-bool repl_host_is_known(struct repl_shared *shared, const char *host);
 
 /* NULL: before the control thread runs, and in tests without one: a primary without replicas. */
 static inline const struct repl_view *repl_view_get(struct repl_shared *shared)

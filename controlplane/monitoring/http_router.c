@@ -13,9 +13,8 @@ static const struct status_text {
     {HTTP_OK, "OK", ""},
     {HTTP_BAD_REQUEST, "Bad Request", "This is the metrics port. It expects plain HTTP/1.1.\n"},
     {HTTP_FORBIDDEN, "Forbidden",
-     "Protected mode admits only this machine to the metrics port, and on a DPDK port the node's "
-     "subnets, primary, replicas and cluster. To admit others, list them in 'metrics-allow', "
-     "which replaces that rule.\n"},
+     "Protected mode admits only this machine to the metrics port. To admit others, list them in "
+     "'metrics-allow'.\n"},
     {HTTP_NOT_FOUND, "Not Found", "No such path. Try /, /metrics, /healthz or /readyz.\n"},
     {HTTP_METHOD_NOT_ALLOWED, "Method Not Allowed", "Only GET and HEAD are supported.\n"},
     {HTTP_HEAD_TOO_LARGE, "Request Header Fields Too Large", "The request is too large.\n"},

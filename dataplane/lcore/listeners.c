@@ -25,8 +25,8 @@ static bool table_admits(struct lcore *l, const struct stream *stream)
 
 static bool session_start(struct lcore *l, struct stream *stream)
 {
-    if (protected_mode_denies(&l->worker, &l->net->config, stream)) {
-        protected_mode_refuse(&l->worker, stream);
+    if (protected_mode_denies(l->worker.config, stream)) {
+        protected_mode_refuse(stream);
         return false;
     }
     struct session *s = session_new(&l->worker, stream);

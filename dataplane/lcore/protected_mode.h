@@ -1,16 +1,14 @@
-/* With protected-mode yes, a node without a password accepts only clients on the Unix socket or
- * with a loopback address. A node with a DPDK port also accepts its own subnets, the nodes of its
- * cluster, its primary and its replicas. Any lcore. */
+/* With protected-mode yes, a node without a password accepts only clients on this machine: on the
+ * Unix socket, with a loopback address, or through a TAP port from one of the host's own addresses.
+ * Any lcore. */
 #pragma once
-#include "netif.h"
+#include "config.h"
 #include "stream.h"
-#include "worker.h"
 
 /* Returns true if protected mode rejects the newly accepted stream. */
-bool protected_mode_denies(const struct worker *w, const struct netif_config *net,
-                           const struct stream *stream);
-/* Returns true if the stream's peer is in one of the further groups. Also on the control thread. */
-bool protected_mode_trusts(struct node *node, const struct netif_config *net,
-                           const struct stream *stream);
+bool protected_mode_denies(const struct config *config, const struct stream *stream);
+/* Returns true if a stream of the node's port comes from the host, through TAP. Also on the control
+ * thread. */
+bool protected_mode_trusts(const struct config *config, const struct stream *stream);
 /* Sends the -DENIED error, as Redis does, and closes the stream. */
-void protected_mode_refuse(const struct worker *w, struct stream *stream);
+void protected_mode_refuse(struct stream *stream);

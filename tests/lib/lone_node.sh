@@ -24,8 +24,8 @@ fail() { echo "FAIL: $*"; exit 1; }
 
 # node_start NETNS OPTION...: returns when it is ready.
 node_start() {
-  ip netns exec "$1" "$binary" --dir "$work" --logfile "$work/node.log" --packet-buffers 8192 --save "" "${@:2}" \
-    > "$work/start.log" 2>&1 &
+  ip netns exec "$1" "$binary" --dir "$work" --logfile "$work/node.log" --packet-buffers 8192 --save "" \
+    --protected-mode no "${@:2}" > "$work/start.log" 2>&1 &
   node=$!
   for _ in $(seq 300); do
     grep -qs "Ready to accept" "$work/node.log" && return

@@ -31,7 +31,8 @@ await() {
 
 start() {
   "${as_user[@]}" /usr/bin/slotwire /etc/slotwire/slotwire.conf --nic "tap:node$1" --ip "10.79.0.$1/24" --dir "$work/$1" \
-    --unixsocket "$work/$1/socket" --logfile '' --hugepages no --cluster-enabled yes &>> "$work/$1.log" &
+    --unixsocket "$work/$1/socket" --logfile '' --hugepages no --protected-mode no \
+    --cluster-enabled yes &>> "$work/$1.log" &
   pids[$1]=$!
   await "$1" PONG ping
   grep -q '^CapPrm:.0*$' "/proc/$!/status" && grep -q "^Uid:.$(id -u slotwire)\b" "/proc/$!/status" ||

@@ -58,7 +58,7 @@ check_pci_service() {
 test_pci_upgrade() {
   say "== an upgrade keeps a service on a PCI device running"
   install_anew /previous.deb
-  sed -i "s/^nic .*/nic $SLOTWIRE_NIC/" /etc/slotwire/slotwire.conf
+  sed -i "s/^nic .*/nic $SLOTWIRE_NIC/; s/^protected-mode .*/protected-mode no/" /etc/slotwire/slotwire.conf
   grant_device
   systemctl start slotwire || fail "the old service does not start"
   [ "$(network_cli set written before)" = OK ] || fail "the old service does not serve"
@@ -71,7 +71,7 @@ test_pci_upgrade() {
 test_pci_installation() {
   say "== a new installation on a PCI device names the IOMMU group that it lacks, and works once it has it"
   install_anew /current.deb
-  sed -i "s/^nic .*/nic $SLOTWIRE_NIC/" /etc/slotwire/slotwire.conf
+  sed -i "s/^nic .*/nic $SLOTWIRE_NIC/; s/^protected-mode .*/protected-mode no/" /etc/slotwire/slotwire.conf
   ! systemctl start slotwire 2> /dev/null || fail "the service started without access to the device"
   systemctl stop slotwire
   eventually journal_has "chown $(id -u slotwire) /dev/vfio/[0-9]"

@@ -22,7 +22,7 @@ redis() {
 node() {
   mkdir -p "$work/$1"
   start "$work/$1.log" ip netns exec "$2" "$node" --nic af_packet:swlong0 --ip 10.79.0.3/24 --dir "$work/$1" \
-    --save "" --repl-diskless-sync-delay 0 --unixsocket "$work/$1.sock"
+    --protected-mode no --save "" --repl-diskless-sync-delay 0 --unixsocket "$work/$1.sock"
 }
 
 wait_ready() { for ((i = 0; i < 400; i++)); do [ "$(redis-cli -s "$1" ping 2> /dev/null)" != PONG ] || return 0; sleep 0.05; done; die "no reply to PING on $1"; }

@@ -26,7 +26,7 @@ measure() {
   redis 10.88.0.2
   if [ "$2" = node ]; then
     start "$work/node.log" ip netns exec "$near" "$node" --nic af_packet:sw0 --ip 10.88.0.1/24 --dir "$work" --save "" \
-      --packet-buffers 8192 --tcp-congestion-control "$1"
+      --protected-mode no --packet-buffers 8192 --tcp-congestion-control "$1"
   else
     ip -n "$near" addr add 10.88.0.1/32 dev sw0
     redis 10.88.0.1

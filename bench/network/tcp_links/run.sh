@@ -48,7 +48,7 @@ linux_start() {
 
 node_start() {
   start "$work/node.log" ip netns exec "$near" "$node_binary" --nic af_packet:swlink0 --ip 10.78.0.3/24 --dir "$work" \
-    --tcp-congestion-control "$1" --packet-buffers 8192 --save "" --unixsocket "$work/node.sock"
+    --protected-mode no --tcp-congestion-control "$1" --packet-buffers 8192 --save "" --unixsocket "$work/node.sock"
   address=10.78.0.3 local=(redis-cli -s "$work/node.sock")
   for ((i = 0; i < 400; i++)); do [ "$("${local[@]}" ping 2> /dev/null)" != PONG ] || return 0; sleep 0.05; done
   tail -5 "$work/node.log"

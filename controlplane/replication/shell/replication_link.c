@@ -261,7 +261,6 @@ static void link_open_to(struct repl_shell *s, const uint8_t address[LINK_ADDRES
     bool named = strcmp(text, f->host) != 0;
     log_notice("Connecting to the primary %s:%u%s%s%s%s", f->host, f->port, named ? " at " : "",
                named ? text : "", network[0] != '\0' ? " in replication-network " : "", network);
-    repl_host_note(s->host.shared, text); /* it may become a replica of ours */
     f->way++;
     f->target = to;
     channel_open(s, &f->stream);

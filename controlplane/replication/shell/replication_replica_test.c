@@ -520,7 +520,6 @@ static void test_a_name_is_looked_up_each_time(void **state)
     assert_int_equal(b.opened, 0);
     look(1);
     assert_opened_to(7);
-    assert_true(repl_host_is_known(b.shared, "10.0.0.7"));
     assert_string_equal(view()->primary_host, "db.test");
     assert_string_equal(config_get()->replicaof, "db.test 6379");
     replicaof("DB.test", "6379"); /* the same one */

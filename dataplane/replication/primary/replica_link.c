@@ -521,7 +521,6 @@ static void card_fill(const struct replica_link *link, struct replica_seat *seat
         host[len - 1] = '\0';
         host++;
     }
-    repl_host_note(&s->worker->node->repl, host);
     snprintf(card->host, sizeof(card->host), "%s", link->host[0] ? link->host : host);
     card->port = link->port;
     memcpy(seat->node_id, link->node_id, sizeof(seat->node_id));

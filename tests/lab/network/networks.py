@@ -64,7 +64,7 @@ def start(n, *options, marks=MARKS):
         nodes[n] = subprocess.Popen(
             [BINARY, "--nic", f"tap:sw{n}", "--ip", f"10.88.0.{n}/24", "--ip6", f"fd88::{n}/64", "--dir", work / str(n),
              "--unixsocket", work / str(n) / "socket", "--save", "", "--packet-buffers", "8192",
-             "--repl-diskless-sync-delay", "0", *marks, *options], stdout=log, stderr=log)
+             "--protected-mode", "no", "--repl-diskless-sync-delay", "0", *marks, *options], stdout=log, stderr=log)
     until(f"node {n} runs", lambda: nodes[n].poll() is not None or cli(n, "ping") == "PONG")
     assert nodes[n].poll() is None, f"node {n} has exited"
     ip("link", "set", f"sw{n}", "up", "master", "br0")
@@ -208,7 +208,7 @@ def replication_over_tls_and_ipv6(capture):
     for n in (5, 6):
         start(n, "--networks", f"name=backend,ip6=fd01::{n}/64,vlan=30", f"name=oam,ip=10.9.0.{n}/24",
               "--routes", "172.16.0.0/12=10.88.0.254", "172.16.5.0/24=10.9.0.254", "--replication-network", "backend",
-              "--metrics-port", "9121", "--protected-mode", "yes", *tls)
+              "--metrics-port", "9121", *tls)
     assert cli(5, "-x", "set", "big", data=BIG) == "OK"
     assert cli(6, "replicaof", "10.88.0.5", 6380) == "OK"
     until("a primary outside the replication network is not dialled",
@@ -230,8 +230,6 @@ def routes():
     with socket.create_connection(("10.9.0.5", 9121), 60) as s:
         s.sendall(b"GET /healthz HTTP/1.0\r\n\r\n")
         assert s.recv(100).startswith(b"HTTP/1.")
-    assert first_line("10.9.0.5", b"", "172.16.5.9").startswith("-DENIED"), "protected mode trusts a routed client"
-    assert cli(5, "config", "set", "protected-mode", "no") == "OK"
     assert first_line("10.9.0.5", b"PING\r\n", "172.16.5.9") == "+PONG\r\n"
     for address, source in (("172.16.5.9", "10.9.0.5"), ("172.17.0.9", "10.88.0.5")):
         with socket.create_server((address, 7000)) as server:

@@ -34,7 +34,7 @@ answers() { [ "$(cli "$1" ping 2> /dev/null)" = PONG ]; }
 start() { # NAME ADDRESS NIC OPTION...
   mkdir -p "$work/$1"
   ${unshared:+unshare --net} "$binary" --nic "$3" --ip "$2/24" --dir "$work/$1" --unixsocket "$work/$1/socket" --logfile "$work/$1/node.log" --save "" \
-    --packet-buffers 8192 "${@:4}" > "$work/$1/start.log" 2>&1 &
+    --packet-buffers 8192 --protected-mode no "${@:4}" > "$work/$1/start.log" 2>&1 &
   pids[$1]=$!
   within 60 "$1 runs" answers "$1"
 }

@@ -39,7 +39,7 @@ start() { # NAME NUMBER NIC VLAN OPTION...
   mkdir -p "$work/$1"
   ip netns exec "$netns" "$binary" --nic "$3" --vlan "$4" --ip "10.88.0.$2/24" --ip6 "fd88::$2/64" --dir "$work/$1" \
     --unixsocket "$work/$1/socket" --logfile "$work/$1/node.log" --save "" --packet-buffers 8192 \
-    --enable-protected-configs yes "${@:5}" > "$work/$1/start.log" 2>&1 &
+    --protected-mode no --enable-protected-configs yes "${@:5}" > "$work/$1/start.log" 2>&1 &
   pids[$1]=$!
   within 60 "$1 runs" answers "$1"
 }

@@ -232,22 +232,16 @@ def slow_clients_end(clients):
             raise Failed("a slow client was not reset")
 
 
-def protected_mode():
+def metrics_allow():
     routed = "10.99.0.1"
     subprocess.run(["ip", "addr", "add", routed + "/32", "dev", "lo"], check=True)
     expect("a routed client", get(ONE.host, "/metrics", source=routed)[0], 200)
-    configure(ONE, "protected-mode", "yes")
-    for password in ["password", ""]:
-        configure(ONE, "requirepass", password)
-        expect("routed, on-link and local clients in protected mode",
-               [get(ONE.host, "/metrics", source=routed)[0]] + [get(host, "/metrics")[0] for host in BOTH],
-               [403, 200, 200])
     for mode in ["no", "yes"]:
         configure(ONE, "protected-mode", mode, "metrics-allow", "10.99.0.0/24")
         expect("routed, on-link and local clients with metrics-allow",
                [get(ONE.host, "/metrics", source=routed)[0]] + [get(host, "/metrics")[0] for host in BOTH],
                [200, 403, 200])
-    configure(ONE, "metrics-allow", "")
+    configure(ONE, "metrics-allow", "", "protected-mode", "no")
     refusal = ONE.call("CONFIG", "SET", "port", PORT)
     expect("port cannot take metrics-port: %r" % refusal, b"metrics-port must differ" in refusal, True)
 
@@ -342,7 +336,7 @@ def main():
         bad_requests(host)
         many_connections(host)
     clients_that_never_close()
-    protected_mode()
+    metrics_allow()
     dead_link()
     stalled_lcore()
     # Until it has given up, node 2 would take the loopback from a restarting node 1.
