@@ -1,7 +1,6 @@
 #include "machine_shared.h"
 #include <stdio.h>
 #include "bind_list.h"
-#include "cluster_secret.h"
 #include "config_kernel.h"
 #include "control.h"
 #include "host_mail.h"
@@ -127,11 +126,6 @@ void machine_shared_follow_listeners(struct machine *m, const struct control *co
     struct listener_list list = {0};
     control_listeners_each(control, listener_add, &list);
     xdp_endpoints_set_listeners(&m->shared->endpoints, list.at, list.count);
-}
-
-bool machine_shared_bus_is_open(const struct config *config)
-{
-    return config_shared_bus_needs_secret(config) && cluster_secret_accepts(SECRET_NONE);
 }
 
 void machine_shared_halt(struct machine *m)

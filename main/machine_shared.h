@@ -24,7 +24,5 @@ const char *machine_shared_driver(const struct machine *m);
 void machine_shared_info(const struct machine *m, FILE *out);
 /* Gives the XDP program the ports on which the node listens through the kernel. */
 void machine_shared_follow_listeners(struct machine *m, const struct control *control);
-/* Returns true if only a secret protects the bus on a shared interface, and it is optional. */
-bool machine_shared_bus_is_open(const struct config *config);
 /* Stops following the kernel. The lcores must have left their loops. */
 void machine_shared_halt(struct machine *m);

@@ -81,7 +81,6 @@ struct run {
     bool saves_last;     /* before the end */
     bool locks_out;      /* lockout_warning has been logged and still applies */
     bool bus_exposed;    /* the same for the warning about the cluster bus */
-    bool bus_unfiltered; /* and for that on a shared interface */
     uint64_t aof_check_until_us; /* 0: this shutdown has not requested the check yet */
     uint64_t dir_changes;        /* the last work_dir_changes() that was handled */
 };
@@ -250,12 +249,6 @@ static void warn_of_new_lockout(struct run *run)
 static void warn_of_exposed_bus(struct run *run)
 {
     bool exposed = cluster_bus_is_exposed(config_get());
-    bool unfiltered = machine_shared_bus_is_open(config_get());
-    if (unfiltered && !run->bus_unfiltered)
-        log_warning("WARNING: cluster-secret-file accepts nodes without a secret, and the host's "
-                    "firewall cannot protect the cluster bus on a shared interface. Remove its "
-                    "line 'none', or set cluster-bus-allow");
-    run->bus_unfiltered = unfiltered;
     if (exposed && !run->bus_exposed)
         log_warning(
             "WARNING: this node has a password, but its cluster bus is open. A host that "

@@ -71,6 +71,9 @@ node_start() {
   else
     printf '%s\n' "nic tap:sw$i" "ip 10.79.0.$i/24" "lcores $cpu-$cpu" 'packet-buffers 32768' 'idle adaptive' \
       "${extra//;/$'\n'}" >> "$dir/conf"
+    # An older build to compare with may not know the directive.
+    [ "$server" != slotwire ] && ! "$against" --help-all | grep -c cluster-bus-port-protected-mode > /dev/null ||
+      echo 'cluster-bus-port-protected-mode no' >> "$dir/conf"
     start "$dir/log" ip netns exec "$ns" "$([ "$server" = slotwire ] && echo "$node_binary" || echo "$against")" "$dir/conf"
     await "the TAP device" 'Ready to accept' cat "$dir/log"
     ip -n "$ns" link set "sw$i" master br0 up

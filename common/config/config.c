@@ -170,11 +170,6 @@ bool config_validate(const struct config *config, char err[CONFIG_ERROR_SIZE])
                  "'-' or '_'");
     else if (config->cluster_arbiter && !config->cluster_enabled)
         snprintf(err, CONFIG_ERROR_SIZE, "cluster-arbiter yes needs cluster-enabled yes");
-    else if (config->cluster_bus_port_protected_mode && config->cluster_enabled &&
-             !config->tls_cluster && config->cluster_secret_file[0] == '\0')
-        snprintf(
-            err, CONFIG_ERROR_SIZE,
-            "cluster-bus-port-protected-mode yes needs cluster-secret-file or tls-cluster yes");
     else if (config->sync_replication == SYNC_MODE_YES && !config->cluster_enabled)
         snprintf(err, CONFIG_ERROR_SIZE, "sync-replication yes needs cluster-enabled yes");
     else if (config->floating_ip_follows_primary && !config->cluster_enabled)

@@ -56,13 +56,6 @@ bool config_shares_interface(const struct config *config)
            strcmp(option, ",shared") == 0;
 }
 
-bool config_shared_bus_needs_secret(const struct config *config)
-{
-    const char *first_network = config->cluster_bus_allow + strspn(config->cluster_bus_allow, " ,");
-    return config_shares_interface(config) && config->cluster_enabled && !config->tls_cluster &&
-           *first_network == '\0';
-}
-
 void config_kernel_follow(struct config *config, const char *name)
 {
     config->bind_given |= strcmp(name, "bind") == 0;
@@ -99,12 +92,6 @@ bool config_kernel_validate(const struct config *config, char err[CONFIG_ERROR_S
                      "%s is not available on a shared interface, whose network configuration is "
                      "the host's. Remove the directive",
                      refused[i].name);
-        return false;
-    }
-    if (config_shared_bus_needs_secret(config) && config->cluster_secret_file[0] == '\0') {
-        snprintf(err, CONFIG_ERROR_SIZE,
-                 "the host's firewall cannot protect the cluster bus on a shared interface: set "
-                 "cluster-secret-file, tls-cluster or cluster-bus-allow");
         return false;
     }
     if (config->bind_source_addr[0] == '\0' ||

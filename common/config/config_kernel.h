@@ -9,9 +9,6 @@ bool config_uses_tap(const struct config *config);
 /* Returns true for `nic af_xdp:IFACE,shared`, which has a port in addition to all that
  * config.kernel_sockets implies. */
 bool config_shares_interface(const struct config *config);
-/* Returns true if neither TLS nor cluster-bus-allow protects the bus on a shared interface, whose
- * ports the host's firewall does not see. */
-bool config_shared_bus_needs_secret(const struct config *config);
 
 /* Call it after the named directive was set. It keeps kernel_sockets up to date, and the default
  * that depends on it, whatever the order of the directives. */

@@ -32,6 +32,7 @@ enum admin_kind {
     ADMIN_USERS_DELETE, /* words: names; text: how many there were, as RESP */
     ADMIN_USERS_LOAD,   /* from aclfile */
     ADMIN_USERS_SAVE,
+    ADMIN_SECRET_STORE, /* CLUSTER SETSECRET; words: the secret */
 };
 
 #define ADMIN_ERROR_SIZE 512

@@ -22,6 +22,14 @@ static inline bool ip_addr_equal(const struct ip_addr *a, const struct ip_addr *
     return a->d[0] == b->d[0] && a->d[1] == b->d[1];
 }
 
+/* 127.0.0.0/8 or ::1. */
+static inline bool ip_addr_is_loopback(const struct ip_addr *a)
+{
+    constexpr uint8_t LOOPBACK_NET = 127;
+    static const struct ip_addr loopback6 = {.b = {[15] = 1}};
+    return ip_addr_is4(a) ? a->b[12] == LOOPBACK_NET : ip_addr_equal(a, &loopback6);
+}
+
 static inline struct ip_addr ip_addr_from4(uint32_t be)
 {
     struct ip_addr a = {.w = {0, 0, __builtin_bswap32(0xffff), be}};

@@ -182,12 +182,9 @@ bool kernel_socket_name_peer(int fd, char *text, size_t size)
 
 bool kernel_socket_peer_is_loopback(int fd)
 {
-    static const struct ip_addr loopback6 = {.b = {[15] = 1}};
     struct ip_addr ip;
     uint16_t port;
-    if (!end_get(fd, true, &ip, &port))
-        return false;
-    return ip_addr_is4(&ip) ? ip.b[12] == IN_LOOPBACKNET : ip_addr_equal(&ip, &loopback6);
+    return end_get(fd, true, &ip, &port) && ip_addr_is_loopback(&ip);
 }
 
 /* The kernel reaches such an address from that same address. A bind() would prove nothing with

@@ -58,11 +58,27 @@ bool cluster_secret_accepts(uint64_t id)
     return secret_find(id, NULL);
 }
 
+/* Any certificate of the CA would not do, because clients have those too. */
+bool cluster_bus_is_confined(const struct config *config)
+{
+    bool checks_names = config->tls_cluster && config->tls_expected_peer_name[0] != '\0';
+    return config->cluster_bus_port_protected_mode && config->cluster_enabled && !checks_names &&
+           config->cluster_secret_file[0] == '\0';
+}
+
+bool cluster_host_is_remote(const char *host)
+{
+    struct ip_addr address;
+    if (ip_addr_parse(host, &address, nullptr))
+        return !ip_addr_is_loopback(&address);
+    return host[0] != '\0' && strcmp(host, "localhost") != 0;
+}
+
 bool cluster_bus_is_exposed(const struct config *config)
 {
     bool checks_names =
         config->tls_cluster && config->tls_replication && config->tls_expected_peer_name[0] != '\0';
-    return config->cluster_enabled && !checks_names &&
+    return config->cluster_enabled && !checks_names && !cluster_bus_is_confined(config) &&
            (config->masterauth.len > 0 || !users_are_open(users_get())) &&
            cluster_secret_accepts(SECRET_NONE);
 }

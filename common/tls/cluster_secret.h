@@ -8,6 +8,14 @@
 #include "secret_file.h"
 #include "tls_stream.h"
 
+/* Where CLUSTER SETSECRET stores the secret, in dir. */
+#define CLUSTER_SECRET_STORED_FILE "cluster-secret"
+/* For each message about cluster_bus_is_confined(). */
+#define CLUSTER_BUS_REMEDY                                                              \
+    "Give all nodes the same cluster-secret-file; 'slotwire cluster create' does that " \
+    "for a new cluster. With Redis or Valkey members, set tls-cluster and "             \
+    "tls-expected-peer-name, or on a trusted network cluster-bus-port-protected-mode no"
+
 /* Sent in the handshake, so that a link cannot be relayed to another kind of listener. */
 enum secret_use { SECRET_FOR_BUS = 1, SECRET_FOR_REPLICATION };
 
@@ -21,8 +29,14 @@ void cluster_secret_publish(struct secret_list *list);
 uint64_t cluster_secret_outgoing(void);
 /* Returns true if incoming links may use this ID, which may be SECRET_NONE. */
 bool cluster_secret_accepts(uint64_t id);
-/* Returns true if clients or replicas use a password, but the bus requires neither the secret nor
- * a name in a certificate. The caller must be an RCU reader, or the control thread. */
+/* Returns true if cluster-bus-port-protected-mode allows bus links only over the loopback, because
+ * nothing would authenticate them (ADR 64). Pure. */
+bool cluster_bus_is_confined(const struct config *config);
+/* Returns true if a confined bus cannot reach this IP address or host name. Pure. */
+bool cluster_host_is_remote(const char *host);
+/* Returns true if clients or replicas use a password, but the operator has opened the bus to hosts
+ * with neither the secret nor a name in a certificate. The caller must be an RCU reader, or the
+ * control thread. */
 bool cluster_bus_is_exposed(const struct config *config);
 
 /* Returns true if the first unread byte starts a handshake, and a secret has been configured. */

@@ -18,6 +18,7 @@
 #include "log.h"
 #include "outdated_file.h"
 #include "redis_directives.h"
+#include "secret_store.h"
 #include "tls_context.h"
 #include "acceptor.h"
 #include "work_dir.h"
@@ -149,11 +150,17 @@ static bool tls_fits(const struct config *config, char err[CONFIG_APPLY_ERROR_SI
 bool config_apply_test(const struct config *config, char err[CONFIG_APPLY_ERROR_SIZE])
 {
     err[0] = '\0';
-    return dir_enter(config, err) && file_fits("can't open logfile", config->logfile, err) &&
+    if (!dir_enter(config, err))
+        return false;
+    struct config at_start = *config;
+    char stored[] = CLUSTER_SECRET_STORED_FILE;
+    if (secret_store_applies(config))
+        at_start.cluster_secret_file = stored;
+    return file_fits("can't open logfile", config->logfile, err) &&
            unix_listen_test(config->unixsocket, err, CONFIG_APPLY_ERROR_SIZE) &&
            file_fits("can't listen on unixsocket", config->unixsocket, err) &&
            bind_fits(config, err) && metrics_bind_fits(config, err) && aof_fits(config, err) &&
-           cluster_fits(config, err) && tls_fits(config, err);
+           cluster_fits(&at_start, err) && tls_fits(&at_start, err);
 }
 
 bool config_apply_test_pidfile(const struct config *config, char err[CONFIG_APPLY_ERROR_SIZE])
@@ -191,6 +198,10 @@ bool config_apply_boot(struct config *config, char err[CONFIG_APPLY_ERROR_SIZE])
         return refuse(err, "can't get the absolute path of dir '%.256s'", config->dir);
     if (!config_log_open(config))
         return refuse(err, "can't open logfile '%.256s': %s", config->logfile, strerror(errno));
+    const struct slice stored = slice_str(CLUSTER_SECRET_STORED_FILE);
+    if (secret_store_applies(config) &&
+        !config_set(config, slice_str("cluster-secret-file"), &stored, 1, true, reason))
+        return refuse(err, "%s", reason);
     struct tls_contexts tls;
     if (!secrets_apply(config, reason) || !tls_contexts_make(config, &tls, reason))
         return refuse(err, "%s", reason);

@@ -6,6 +6,7 @@
 #include <string.h>
 #include "allocator.h"
 #include "check.h"
+#include "cluster_secret.h"
 #include "cluster_shell.h"
 #include "config.h"
 #include "config_apply.h"
@@ -17,6 +18,7 @@
 #include "qsbr.h"
 #include "replication_shell.h"
 #include "reserve.h"
+#include "secret_store.h"
 #include "users_serve.h"
 
 _Static_assert(ADMIN_ERROR_SIZE >= CONFIG_APPLY_ERROR_SIZE, "errors fit into the request");
@@ -34,7 +36,7 @@ struct rewrite {
     struct admin_request *request;
 };
 
-/* ---- CONFIG REWRITE, ACL LOAD and SAVE ---- */
+/* ---- CONFIG REWRITE, ACL LOAD and SAVE, CLUSTER SETSECRET ---- */
 
 static void rewrite_free(struct rewrite *rewrite)
 {
@@ -53,6 +55,8 @@ static void rewrite_work(struct rewrite *rewrite)
         users_load(request, rewrite->config, &rewrite->users);
     else if (request->kind == ADMIN_USERS_SAVE)
         users_save(request, rewrite->config, rewrite->users_text);
+    else if (request->kind == ADMIN_SECRET_STORE)
+        secret_store_write(request);
     else if (server->config_path[0] != '\0' && server->will_save &&
              !server->will_save(server->end.arg, rewrite->config))
         snprintf(request->error, sizeof(request->error),
@@ -73,13 +77,32 @@ static void *rewrite_main(void *arg)
 
 static void rewrite_next(struct control_server *server);
 
+/* The reply waits until every lcore has the configuration, as that of CONFIG SET does. */
+static void settle(struct control_server *server, struct admin_request *request)
+{
+    request->next = NULL;
+    *server->to_settle_end = request;
+    server->to_settle_end = &request->next;
+}
+
+/* Puts the stored file into effect. Returns false with the request's error set. */
+static bool stored_secret_apply(struct admin_request *request)
+{
+    const struct slice words[] = {slice_str("cluster-secret-file"),
+                                  slice_str(CLUSTER_SECRET_STORED_FILE)};
+    return config_apply_set(words, count_of(words), true, nullptr, request->error);
+}
+
 /* At the end nobody is there to take an answer. */
 static void rewrite_answer(struct control_server *server, struct rewrite *rewrite)
 {
     struct admin_request *request = rewrite->request;
-    const char *name = request->kind == ADMIN_USERS_LOAD   ? "ACL LOAD"
-                       : request->kind == ADMIN_USERS_SAVE ? "ACL SAVE"
-                                                           : "CONFIG REWRITE";
+    const char *name = request->kind == ADMIN_USERS_LOAD     ? "ACL LOAD"
+                       : request->kind == ADMIN_USERS_SAVE   ? "ACL SAVE"
+                       : request->kind == ADMIN_SECRET_STORE ? "CLUSTER SETSECRET"
+                                                             : "CONFIG REWRITE";
+    bool reconfigured = request->kind == ADMIN_SECRET_STORE && request->error[0] == '\0' &&
+                        !server->ending && stored_secret_apply(request);
     if (request->kind == ADMIN_USERS_LOAD && request->error[0] == '\0') {
         users_file_apply(&rewrite->users, config_get()->requirepass);
         users_warn_open(config_get());
@@ -90,6 +113,8 @@ static void rewrite_answer(struct control_server *server, struct rewrite *rewrit
         log_warning("%s failed: %s", name, request->error);
     if (server->ending)
         admin_request_free(request);
+    else if (reconfigured)
+        settle(server, request);
     else
         admin_request_answer(request);
 }
@@ -185,7 +210,9 @@ static bool set_is_allowed(void *arg, const struct config *next, const char **cu
                            char reason[CONFIG_ERROR_SIZE])
 {
     struct control_server *server = arg;
-    return (server->cluster == NULL || cluster_shell_allows_config(server->cluster, next, reason)) &&
+    return (server->cluster == NULL ||
+            (cluster_shell_keeps_members(server->cluster, next, reason) &&
+             cluster_shell_allows_config(server->cluster, next, reason))) &&
            control_ports_try(server->control, next, culprit, reason);
 }
 
@@ -204,9 +231,7 @@ static enum admin_outcome serve_set(struct control_server *server, struct admin_
         repl_shell_configure(server->replication);
     if (server->configured != NULL)
         server->configured(server->end.arg);
-    request->next = NULL;
-    *server->to_settle_end = request;
-    server->to_settle_end = &request->next;
+    settle(server, request);
     return ADMIN_LATER;
 }
 
@@ -265,6 +290,10 @@ static enum admin_outcome serve(struct admin_server *admin, struct admin_request
     case ADMIN_CONFIG_REWRITE:
     case ADMIN_USERS_LOAD:
     case ADMIN_USERS_SAVE:
+        return serve_rewrite(server, request);
+    case ADMIN_SECRET_STORE:
+        if (!secret_store_check(request, config_get(), cluster_shell_knows_others(server->cluster)))
+            return ADMIN_DONE;
         return serve_rewrite(server, request);
     case ADMIN_CONFIG_RESETSTAT:
         metrics_reset();

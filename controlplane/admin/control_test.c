@@ -529,6 +529,7 @@ static void test_an_empty_primary_refuses_clients_before_the_run(void **state)
     test_file_write(test_path(&bench.folder, "nodes.conf"), nodes, sizeof(nodes) - 1);
     assert_true(config_set(config, slice_str("cluster-config-file"), &path, 1, true, err));
     config->cluster_enabled = true;
+    config->cluster_bus_port_protected_mode = false;
     qsbr_register();
     config_publish(config);
     const struct cluster_host host = {

@@ -2,7 +2,7 @@ inc_admin = include_directories('.')
 
 admin_lib = static_library('admin',
   'capture_serve.c', 'capture_words.c', 'config_apply.c', 'config_log.c', 'config_file.c', 'config_line.c', 'config_rewrite.c',
-  'config_trace.c', 'config_users.c', 'control.c', 'control_end.c', 'control_serve.c', 'file_replace.c', 'local_listeners.c', 'peer_ping.c', 'redis_directives.c', 'users_serve.c',
+  'config_trace.c', 'config_users.c', 'control.c', 'control_end.c', 'control_serve.c', 'file_replace.c', 'local_listeners.c', 'peer_ping.c', 'redis_directives.c', 'secret_store.c', 'users_serve.c',
   include_directories: inc_admin,
   dependencies: [cluster_shell_dep, monitoring_dep])
 

@@ -95,7 +95,8 @@ static void on_readable(struct stream *s)
     if (id == SECRET_NONE && cluster_secret_is_offered(s)) {
         if (layer_add(p, cluster_secret_accept(a->worker->tls, s, SECRET_FOR_BUS)))
             s->user_ops->readable(s);
-    } else if (!cluster_secret_accepts(id)) {
+    } else if (!cluster_secret_accepts(id) ||
+               (cluster_bus_is_confined(a->worker->config) && s->kind != STREAM_LOOPBACK)) {
         reject(p, "the peer does not use the cluster secret");
     } else if (bus_links_accept(a->links, pending_release(p))) {
         s->user_ops->readable(s);
@@ -130,6 +131,14 @@ bool bus_auth_accept(void *auth, struct stream *s)
 {
     struct bus_auth *a = auth;
     struct worker *w = a->worker;
+    if (cluster_bus_is_confined(w->config) && s->kind != STREAM_LOOPBACK) {
+        char peer[STREAM_NAME_SIZE];
+        s->ops->name_peer(s, peer);
+        bus_auth_failure_note(a->links, true, peer,
+                              "this node has no cluster secret, so "
+                              "cluster-bus-port-protected-mode admits only the loopback");
+        return false;
+    }
     if (!w->config->tls_cluster && w->config->cluster_secret_file[0] == '\0')
         return bus_links_accept(a->links, s);
     struct pending *p = a->ended ? NULL : malloc(sizeof(*p));
@@ -156,16 +165,24 @@ bool bus_auth_accept(void *auth, struct stream *s)
 
 /* ---- lifecycle ---- */
 
+static bool is_remote(const struct bus_end *e)
+{
+    struct ip_addr address;
+    memcpy(address.b, e->link->address, sizeof(address.b));
+    return e->link->inbound ? e->stream->kind != STREAM_LOOPBACK : !ip_addr_is_loopback(&address);
+}
+
 /* Outgoing links move to a new first secret immediately. They are therefore not affected when their
  * peers drop the old one. */
-static void links_check(struct bus_links *links)
+static void links_check(struct bus_links *links, bool confined)
 {
     uint64_t outgoing = cluster_secret_outgoing();
     for (struct bus_end *e = TAILQ_FIRST(&links->all); e != NULL; e = TAILQ_NEXT(e, in_all)) {
         if (e->stream == NULL)
             continue;
         uint64_t id = cluster_secret_of(e->stream);
-        if (e->link->inbound ? !cluster_secret_accepts(id) : id != outgoing)
+        bool is_outdated = e->link->inbound ? !cluster_secret_accepts(id) : id != outgoing;
+        if (is_outdated || (confined && is_remote(e)))
             bus_end_close(e);
     }
 }
@@ -173,10 +190,11 @@ static void links_check(struct bus_links *links)
 void bus_auth_tick(struct bus_auth *a)
 {
     struct pending *p;
+    // NOLINTNEXTLINE(clang-analyzer-unix.Malloc): a released entry has left the list
     while ((p = TAILQ_FIRST(&a->waiting)) != NULL && p->deadline_us <= a->worker->now_us)
         reject(p, "timed out");
     if (a->config_version != a->worker->config->version)
-        links_check(a->links);
+        links_check(a->links, cluster_bus_is_confined(a->worker->config));
     a->config_version = a->worker->config->version;
 }
 
@@ -194,6 +212,7 @@ void bus_auth_end(struct bus_auth *a)
 {
     a->ended = true;
     while (a->count > 0) {
+        // NOLINTNEXTLINE(clang-analyzer-unix.Malloc): a released entry has left the list
         struct stream *s = pending_release(TAILQ_FIRST(&a->waiting));
         s->ops->abort(s);
     }

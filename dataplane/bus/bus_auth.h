@@ -1,7 +1,8 @@
 /* Holds incoming bus connections until they have proved what the configuration requires: a
  * certificate with tls-cluster, and then the cluster secret. Only then do they become links
  * (bus_link.h). Until then none of their bytes is parsed as a message, they count against no limit
- * of the links, and the control thread does not know them.
+ * of the links, and the control thread does not know them. If the configuration requires no proof,
+ * cluster_bus_is_confined() decides whether connections from other hosts are refused.
  *
  * Bounds: a connection waits for at most BUS_AUTH_US, and BUS_AUTH_MAX wait on each lcore. The next
  * one replaces the oldest connection of the address that has the most, so a host that floods the

@@ -9,6 +9,7 @@
 #include "bus_auth.h"
 #include "clock.h"
 #include "check.h"
+#include "cluster_secret.h"
 #include "export.h"
 #include "host.h"
 #include "idle.h"
@@ -104,6 +105,10 @@ static struct stream *bus_connect(void *ctx, const uint8_t address[BUS_ADDRESS_S
                                   const struct stream_user_ops *user_ops, void *user)
 {
     struct lcore *l = ctx;
+    struct ip_addr peer;
+    memcpy(peer.b, address, sizeof(peer.b));
+    if (cluster_bus_is_confined(l->worker.config) && !ip_addr_is_loopback(&peer))
+        return nullptr;
     struct node_target to = {address, port, l->worker.config->tls_cluster, TRAFFIC_BUS};
     return node_stream_open(l, &to, user_ops, user);
 }

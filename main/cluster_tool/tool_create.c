@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include "cluster_secret.h"
 #include "tool_check.h"
 #include "tool_fitness.h"
 
@@ -50,6 +51,7 @@ static bool abilities_read(struct creation *c, uint32_t index)
         return TOOL_FAIL("%s", client->error);
     zone_from_info(m, reply->str);
     c->has_keys[index] = strstr(reply->str, ":keys=") != NULL;
+    c->confined[index] = strstr(reply->str, "cluster_bus_confined:1") != nullptr;
     if (client_call(client, REDIS_REPLY_ARRAY, "CLUSTER VOTERS"))
         return true;
     c->old_node = client->name;
@@ -150,6 +152,23 @@ static bool voters_plan(struct creation *c, uint32_t shards)
     return true;
 }
 
+static bool secret_plan(struct creation *c)
+{
+    const char *confined = nullptr;
+    bool has_remote = false;
+    for (uint32_t i = 0; i < c->map.count; i++) {
+        has_remote |= cluster_host_is_remote(c->survey->list.nodes[i].internal_ip);
+        if (c->confined[i])
+            confined = name_of(c, i);
+    }
+    c->needs_secret = confined != nullptr && has_remote && c->map.count > 1;
+    return !c->needs_secret || !c->old_node ||
+           TOOL_FAIL("%s needs a cluster secret, which %s does not support. Set tls-cluster and "
+                     "tls-expected-peer-name, or on a trusted network "
+                     "cluster-bus-port-protected-mode no",
+                     confined, c->old_node);
+}
+
 static bool plan_make(struct creation *c)
 {
     const struct survey *s = c->survey;
@@ -168,7 +187,7 @@ static bool plan_make(struct creation *c)
         c->first_slots[i] = SLOTS * shard++ / shards;
         c->last_slots[i] = SLOTS * shard / shards - 1;
     }
-    return voters_plan(c, shards);
+    return voters_plan(c, shards) && secret_plan(c);
 }
 
 /* ---- the nodes' present state ---- */
@@ -248,7 +267,8 @@ static bool commands_check(struct creation *c)
     for (uint32_t i = 0; i < c->map.count; i++) {
         struct tool_client *client = &c->survey->members[i].client;
         const struct domain_node *n = &c->map.nodes[i];
-        if ((n->has_slots && !client_may_run(client, "CLUSTER ADDSLOTSRANGE first last")) ||
+        if ((c->needs_secret && !client_may_run(client, "CLUSTER SETSECRET secret")) ||
+            (n->has_slots && !client_may_run(client, "CLUSTER ADDSLOTSRANGE first last")) ||
             (i > 0 && !client_may_run(client, "CLUSTER MEET ip port")) ||
             (n->primary != DOMAIN_NONE && !client_may_run(client, "CLUSTER REPLICATE id")))
             return TOOL_FAIL("%s", client->error);
@@ -281,6 +301,9 @@ static void plan_print(const struct creation *c)
     }
     if (c->explicit_voters)
         tool_print("The voters are an explicit set, so Redis and Valkey nodes cannot join later.");
+    if (c->needs_secret)
+        tool_print("The nodes get a new cluster secret. A node that joins later needs a copy of "
+                   "the file " CLUSTER_SECRET_STORED_FILE " in their dir.");
     tool_print("%s", "");
 }
 

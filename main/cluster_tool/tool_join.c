@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include "bus_host.h"
+#include "rng.h"
 #include "shard_mode.h"
 #include "text.h"
 #include "tool_check.h"
@@ -94,7 +95,7 @@ static bool view_is_complete(struct creation *c, struct tool_client *client, boo
     if (i < all->count)
         snprintf(client->error, sizeof(client->error),
                  "%s has not heard from %s. Check that all nodes reach its bus port %u, and have "
-                 "the same tls-cluster",
+                 "the same cluster secret and tls-cluster",
                  client->name, c->survey->members[i].client.name, all->nodes[i].bus_port);
     return i == all->count;
 }
@@ -202,6 +203,35 @@ static bool phase_run(struct creation *c, step_fn *step, bool retries)
     return true;
 }
 
+/* Returns false after printing an error. An order's error would quote the secret. */
+static bool secret_give(struct tool_client *client, const char *secret)
+{
+    if (order(client, "CLUSTER SETSECRET %s", secret))
+        return true;
+    for (char *at; (at = strstr(client->error, secret)) != nullptr;)
+        memset(at, '*', strlen(secret));
+    return TOOL_FAIL("%s", client->error);
+}
+
+/* The nodes that are not confined come first. One with its own cluster-secret-file then refuses
+ * before the others have changed, and a repeated run finds a confined node until all have the same
+ * secret. */
+static bool secrets_give(struct creation *c)
+{
+    constexpr size_t SECRET_BYTES = 32;
+    uint8_t bytes[SECRET_BYTES];
+    char secret[2 * SECRET_BYTES + 1];
+    random_secret(bytes, sizeof(bytes));
+    for (size_t i = 0; i < SECRET_BYTES; i++)
+        snprintf(secret + 2 * i, sizeof("ff"), "%02x", bytes[i]);
+    tool_print("Storing the cluster secret.");
+    for (int confined = 0; confined <= 1; confined++)
+        for (uint32_t i = 0; i < c->map.count; i++)
+            if (c->confined[i] == confined && !secret_give(&c->survey->members[i].client, secret))
+                return false;
+    return true;
+}
+
 bool tool_join(struct creation *c)
 {
     static const struct {
@@ -218,6 +248,8 @@ bool tool_join(struct creation *c)
         {NULL, serves, true},
         {NULL, is_in_sync, true},
     };
+    if (c->needs_secret && !secrets_give(c))
+        return false;
     for (size_t i = 0; i < sizeof(phases) / sizeof(*phases); i++) {
         if (phases[i].title)
             tool_print("%s", phases[i].title);

@@ -42,7 +42,7 @@ OWN = {"capture", "scrub", "commandlog", "hotkeys", "client|maint_notifications"
        "delifeq", "digest", "increx", "client|no-touch", "client|setinfo", "client|capa",
        "trimslots", "clusterscan", "cluster|slot-stats", "cluster|flushslot", "waitaof", "script|show", "xackdel", "xdelex",
        "cluster|migrateslots", "cluster|getslotmigrations", "cluster|cancelslotmigrations", "cluster|syncslots",
-       "cluster|site", "cluster|sitefeed", "cluster|siteinfo",
+       "cluster|setsecret", "cluster|site", "cluster|sitefeed", "cluster|siteinfo",
        "cluster|sync", "cluster|voters", "xcfgset", "xidmprecord", "xnack"}
 
 

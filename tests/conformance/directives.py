@@ -130,8 +130,8 @@ def check_shipped_file(variable, name):
 
 def check_protected_bus():
     cluster = "--cluster-bus-port-protected-mode", "yes", "--cluster-enabled", "yes"
-    refusal = config_test(*cluster)
-    expect("an open bus", (refusal.returncode, "needs cluster-secret-file or tls-cluster" in refusal.stderr), (1, True))
+    done = config_test(*cluster)
+    expect("a new node, whose bus is confined to the loopback: " + done.stderr, done.returncode, 0)
     with tempfile.NamedTemporaryFile("w") as secret:
         print(os.urandom(32).hex(), file=secret, flush=True)
         done = config_test(*cluster, "--cluster-secret-file", secret.name)

@@ -12,9 +12,13 @@ from tests.lib.resp import Client, Closed
 
 @functools.cache
 def open_bus_options(program):
-    """Returns the options with which the server starts a cluster bus without TLS, which Redis 8.12 otherwise refuses."""
-    version = re.match(r"Redis server v=(\d+)\.(\d+)", subprocess.check_output([program, "--version"], text=True))
+    """Returns the options with which the server has a cluster bus without authentication, which slotwire and Redis 8.12
+    otherwise confine or refuse."""
+    banner = subprocess.check_output([program, "--version"], text=True)
+    version = re.match(r"Redis server v=(\d+)\.(\d+)", banner)
     is_protected = version and tuple(map(int, version.groups())) >= (8, 12)
+    if "slotwire" in banner:
+        is_protected = "cluster-bus-port-protected-mode" in subprocess.check_output([program, "--help-all"], text=True)
     return ("--cluster-bus-port-protected-mode", "no") if is_protected else ()
 
 

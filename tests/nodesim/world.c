@@ -43,6 +43,7 @@ void loss_allow(enum loss loss)
 static void cluster_configure(struct text *t, const struct server *n, struct rng *rng)
 {
     text_printf(t,
+                "cluster-bus-port-protected-mode no\n"
                 "cluster-enabled yes\ncluster-node-timeout %u\ncluster-databases %u\n"
                 "cluster-allow-replica-migration no\n",
                 plan.node_timeout_ms, DATABASES);

@@ -32,7 +32,7 @@ await() {
 start() {
   "${as_user[@]}" /usr/bin/slotwire /etc/slotwire/slotwire.conf --nic "tap:node$1" --ip "10.79.0.$1/24" --dir "$work/$1" \
     --unixsocket "$work/$1/socket" --logfile '' --hugepages no --protected-mode no \
-    --cluster-enabled yes &>> "$work/$1.log" &
+    --cluster-enabled yes --cluster-secret-file "$work/secret" &>> "$work/$1.log" &
   pids[$1]=$!
   await "$1" PONG ping
   grep -q '^CapPrm:.0*$' "/proc/$!/status" && grep -q "^Uid:.$(id -u slotwire)\b" "/proc/$!/status" ||
@@ -54,6 +54,8 @@ check_keys() {
 }
 
 chmod 755 "$work"
+printf '0123456789abcdef%.0s' 1 2 > "$work/secret"
+chmod 644 "$work/secret"
 ip link set lo up
 ip link add switch type bridge
 ip addr add 10.79.0.254/24 dev switch

@@ -20,5 +20,7 @@ case $shape in
   shards) ;;
   *) die "no shape is named $shape" ;;
 esac
+# The old release lacks cluster-bus-port-protected-mode, and the nodes get a secret before the upgrade.
+export SLOTWIRE_LAB_BUS=default
 SLOTWIRE_BINARY=$old SLOTWIRE_EXTRA="appendonly yes;cluster-node-timeout 15000${2:+;$2}" exec "$root/tests/lib/with_lab" \
   $nodes cluster python3 "$root/tests/package/rolling_upgrade.py" "$old" "$node_binary" "$shape"

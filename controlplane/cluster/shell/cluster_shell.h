@@ -76,6 +76,12 @@ void cluster_shell_start(struct cluster_shell *s, struct mailbox *const *lcores,
 void cluster_shell_configure(struct cluster_shell *s);
 /* Starts a save of nodes.conf. */
 void cluster_shell_save(struct cluster_shell *s);
+/* Returns true if the node knows another one, or has not published its first view yet. */
+bool cluster_shell_knows_others(const struct cluster_shell *s);
+/* Returns false, with the reason, if that configuration would confine the bus to the loopback while
+ * the node has members elsewhere. */
+bool cluster_shell_keeps_members(const struct cluster_shell *s, const struct config *next,
+                                 char reason[CONFIG_ERROR_SIZE]);
 /* The config_guard (config_apply.h) of CONFIG SET. */
 bool cluster_shell_allows_config(void *shell, const struct config *next,
                                  char reason[CONFIG_ERROR_SIZE]);

@@ -2,6 +2,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include "cluster_secret.h"
 #include "cluster_shell_private.h"
 #include "metrics.h"
 #include "nodes_conf.h"
@@ -66,8 +67,52 @@ static bool env_diverged(void *ctx, const char *ip, unsigned port)
     return s->host.diverged(s->host.arg, ip, port) || s->host.diverged(s->host.arg, resolved, port);
 }
 
+/* A node that started anyway would look like a failed one, and its shard would stop. */
+static bool members_are_reachable(const struct nodes_conf *saved, const struct config *config,
+                                  char err[CLUSTER_SHELL_ERROR_SIZE])
+{
+    for (uint32_t i = 0; cluster_bus_is_confined(config) && i < saved->node_count; i++) {
+        if (i != saved->myself && cluster_host_is_remote(saved->nodes[i].ip)) {
+            snprintf(
+                err, CLUSTER_SHELL_ERROR_SIZE,
+                "cluster-bus-port-protected-mode would cut this node off from the member %.45s, "
+                "because the cluster bus has no secret. " CLUSTER_BUS_REMEDY,
+                saved->nodes[i].ip);
+            return false;
+        }
+    }
+    return true;
+}
+
+bool cluster_shell_keeps_members(const struct cluster_shell *s, const struct config *next,
+                                 char reason[CONFIG_ERROR_SIZE])
+{
+    const struct cluster_view *view = cluster_view_get(s->host.shared);
+    if (view == nullptr || !cluster_bus_is_confined(next) || cluster_bus_is_confined(config_get()))
+        return true;
+    for (uint32_t i = CLUSTER_VIEW_SELF + 1; i < view->node_count; i++) {
+        char host[BUS_IP_SIZE];
+        snprintf(host, sizeof(host), "%.*s", (int)view->nodes[i].ip.len,
+                 (const char *)view->nodes[i].ip.data);
+        if (cluster_host_is_remote(host)) {
+            snprintf(reason, CONFIG_ERROR_SIZE,
+                     "the cluster bus would have no secret, so cluster-bus-port-protected-mode "
+                     "would cut this node off from the member %.45s",
+                     host);
+            return false;
+        }
+    }
+    return true;
+}
+
+bool cluster_shell_knows_others(const struct cluster_shell *s)
+{
+    const struct cluster_view *view = cluster_view_get(s->host.shared);
+    return view == nullptr || view->node_count > CLUSTER_VIEW_SELF + 1;
+}
+
 /* NULL with *ok: there is no file yet. */
-static struct nodes_conf *conf_read(struct nodes_file *file, const char *path, bool *ok,
+static struct nodes_conf *conf_read(struct nodes_file *file, const struct config *config, bool *ok,
                                     char err[CLUSTER_SHELL_ERROR_SIZE])
 {
     char why[NODES_FILE_ERROR_SIZE > NODES_CONF_ERROR_SIZE ? NODES_FILE_ERROR_SIZE
@@ -87,7 +132,12 @@ static struct nodes_conf *conf_read(struct nodes_file *file, const char *path, b
                  "cluster-config-file '%s' is damaged: %s. The file holds this node's id and votes "
                  "and was not changed: correct that line, or replace this node with an empty one. "
                  "An older copy of the file lacks votes, and can elect two primaries",
-                 path, why);
+                 config->cluster_config_file, why);
+    if (*ok && !members_are_reachable(conf, config, err)) {
+        *ok = false;
+        nodes_conf_free(conf);
+        return nullptr;
+    }
     return conf;
 }
 
@@ -105,7 +155,7 @@ static bool state_build(struct cluster_shell *s, char err[CLUSTER_SHELL_ERROR_SI
 {
     bool ok;
     uint64_t seed;
-    struct nodes_conf *saved = conf_read(s->file, config_get()->cluster_config_file, &ok, err);
+    struct nodes_conf *saved = conf_read(s->file, config_get(), &ok, err);
     if (!ok)
         return false;
     if (s->settings.arbiter && saved && has_data_role(saved)) {
@@ -160,7 +210,7 @@ bool cluster_shell_test(const struct config *config, char err[CLUSTER_SHELL_ERRO
     struct nodes_file *file = ok ? file_get(nodes_file_look, config, err) : NULL;
     if (file == NULL)
         return false;
-    struct nodes_conf *saved = conf_read(file, config->cluster_config_file, &ok, err);
+    struct nodes_conf *saved = conf_read(file, config, &ok, err);
     if (saved != NULL)
         nodes_conf_free(saved);
     nodes_file_close(file);

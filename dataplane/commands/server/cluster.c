@@ -5,6 +5,7 @@
 #include "admin_ask.h"
 #include "check.h"
 #include "cluster_cmd.h"
+#include "cluster_secret.h"
 #include "cluster_view.h"
 #include "families.h"
 #include "feed.h"
@@ -76,7 +77,7 @@ static void migration_warn(const struct call *c)
                     (unsigned)slot, (unsigned long long)keys);
 }
 
-/* Refuses MEET with an address in another of this node's networks than the bus is confined to,
+/* Refuses MEET with an address outside the loopback or the network that the bus is confined to,
  * because the handshake would only time out. Returns true if an error was replied. */
 static bool meet_refuse(struct call *c)
 {
@@ -84,11 +85,18 @@ static bool meet_refuse(struct call *c)
     char text[IP_ADDR_TEXT_SIZE] = "";
     struct ip_addr peer;
     struct networks all;
-    if (config->cluster_bus_network[0] == '\0' || strcmp(c->command->name, "meet") != 0 ||
-        c->argv[2].len == 0 || c->argv[2].len >= sizeof(text))
+    if (strcmp(c->command->name, "meet") != 0 || c->argv[2].len == 0 ||
+        c->argv[2].len >= sizeof(text))
         return false;
     memcpy(text, c->argv[2].data, c->argv[2].len);
     if (!ip_addr_parse(text, &peer, NULL))
+        return false;
+    if (cluster_bus_is_confined(config) && !ip_addr_is_loopback(&peer)) {
+        reply_errorf(c->reply, "ERR This node has no cluster secret, so its cluster bus is "
+                               "confined to the loopback. " CLUSTER_BUS_REMEDY);
+        return true;
+    }
+    if (config->cluster_bus_network[0] == '\0')
         return false;
     networks_get(config, &all);
     const struct network *network = &all.network[networks_find(&all, &peer)];
@@ -114,6 +122,12 @@ void cmd_cluster_keyslot(struct call *c)
 {
     if (cluster_is_enabled(c))
         reply_i64(c->reply, key_slot(c->argv[2]));
+}
+
+void cmd_cluster_setsecret(struct call *c)
+{
+    if (cluster_is_enabled(c))
+        admin_ask(c, ADMIN_SECRET_STORE, c->argv + 2, 1);
 }
 
 void cmd_cluster_sitefeed(struct call *c)
@@ -256,6 +270,8 @@ void cmd_cluster_help(struct call *c)
         "    Write nodes.conf now.",
         "SET-CONFIG-EPOCH <epoch>",
         "    Set the config epoch of a new node that knows no other nodes.",
+        "SETSECRET <secret>",
+        "    Store the cluster secret of a new node that knows no other nodes.",
         "SETSLOT <slot> (IMPORTING <node-id>|MIGRATING <node-id>|STABLE|NODE <node-id>)",
         "    Mark the slot as importing or migrating, clear that state, or assign the slot to a",
         "    node.",

@@ -350,7 +350,8 @@ void info_memory(const struct worker *w, struct text *t)
                 (unsigned long long)(m.heap.used - m.data), backlog_bytes(w->node),
                 repl_buffers_bytes(w->node), (unsigned long long)m.replicas,
                 (unsigned long long)m.clients, links_bytes(w), allocator_name(),
-                defrag_status_percent(), (unsigned long long)metric_sum(METRIC_objects_freed_lazily));
+                defrag_status_percent(),
+                (unsigned long long)metric_sum(METRIC_objects_freed_lazily));
 }
 
 static void loading_lines(struct load_progress *p, struct text *t)
@@ -580,10 +581,9 @@ void info_stats(const struct worker *w, struct text *t)
                 "io_threaded_writes_processed:0\r\n",
                 counter(&node->repl.sync_full), counter(&node->repl.sync_partial_ok),
                 counter(&node->repl.sync_partial_err), sum(METRIC_expired_fields),
-                sum(METRIC_expired_keys),
-                100 * ks_expiry_means(w->ks->shared, 0).stale, sum(METRIC_evicted_keys),
-                sum(METRIC_clients_evicted), sum(METRIC_evicted_scripts), sum(METRIC_keyspace_hits),
-                sum(METRIC_keyspace_misses),
+                sum(METRIC_expired_keys), 100 * ks_expiry_means(w->ks->shared, 0).stale,
+                sum(METRIC_evicted_keys), sum(METRIC_clients_evicted), sum(METRIC_evicted_scripts),
+                sum(METRIC_keyspace_hits), sum(METRIC_keyspace_misses),
                 (unsigned long long)channels_count(node->channels, CHANNEL_NAME),
                 (unsigned long long)channels_count(node->channels, CHANNEL_PATTERN),
                 (unsigned long long)channels_count(node->channels, CHANNEL_SHARD),
@@ -614,8 +614,11 @@ void info_cluster(const struct worker *w, struct text *t)
 {
     text_printf(t, "cluster_enabled:%d\r\n", w->node->cluster != NULL);
     if (w->node->cluster != NULL)
-        text_printf(t, "cluster_secret_required:%d\r\ncluster_bus_exposed:%d\r\n",
-                    !cluster_secret_accepts(SECRET_NONE), cluster_bus_is_exposed(w->config));
+        text_printf(
+            t,
+            "cluster_secret_required:%d\r\ncluster_bus_confined:%d\r\ncluster_bus_exposed:%d\r\n",
+            !cluster_secret_accepts(SECRET_NONE), cluster_bus_is_confined(w->config),
+            cluster_bus_is_exposed(w->config));
 }
 
 void info_keyspace(const struct worker *w, struct text *t)

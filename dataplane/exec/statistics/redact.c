@@ -138,6 +138,7 @@ static redactor *redactor_of(const struct command *cmd, const struct slice *argv
         {"hello", redact_hello},
         {"migrate", redact_migrate},
         {"cluster|migrateslots", redact_migrateslots},
+        {"cluster|setsecret", redact_user},
         {"config|set", redact_config},
         {"acl|setuser", redact_user},
         {"acl|getuser", redact_user},

@@ -43,7 +43,8 @@ class Started(Node):
         self.conf.write_text("\n".join([
             "include %s/configs/lab/cluster.conf" % ROOT, "nic tap:" + self.tap, "ip6 %s/64" % self.ip6, "lcores 2",
             "dir %s" % self.dir, "logfile slotwire.log", "unixsocket " + self.host,
-            "protected-mode no", "cluster-replica-no-failover yes", *directives, ""]))
+            "protected-mode no", "cluster-bus-port-protected-mode no",
+            "cluster-replica-no-failover yes", *directives, ""]))
         self.process = None
 
     def start(self):

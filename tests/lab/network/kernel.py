@@ -20,7 +20,8 @@ from tests.lib.stock import Stock, info
 
 OPEN = "protected-mode no", "enable-debug-command yes"
 # No node times out during a test, however slow the machine is.
-CLUSTER = *OPEN, "cluster-enabled yes", "cluster-node-timeout 600000", "cluster-allow-replica-migration no"
+CLUSTER = (*OPEN, "cluster-enabled yes", "cluster-bus-port-protected-mode no", "cluster-node-timeout 600000",
+           "cluster-allow-replica-migration no")
 
 
 @functools.cache

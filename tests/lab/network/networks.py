@@ -64,7 +64,8 @@ def start(n, *options, marks=MARKS):
         nodes[n] = subprocess.Popen(
             [BINARY, "--nic", f"tap:sw{n}", "--ip", f"10.88.0.{n}/24", "--ip6", f"fd88::{n}/64", "--dir", work / str(n),
              "--unixsocket", work / str(n) / "socket", "--save", "", "--packet-buffers", "8192",
-             "--protected-mode", "no", "--repl-diskless-sync-delay", "0", *marks, *options], stdout=log, stderr=log)
+             "--protected-mode", "no", "--cluster-bus-port-protected-mode", "no",
+             "--repl-diskless-sync-delay", "0", *marks, *options], stdout=log, stderr=log)
     until(f"node {n} runs", lambda: nodes[n].poll() is not None or cli(n, "ping") == "PONG")
     assert nodes[n].poll() is None, f"node {n} has exited"
     ip("link", "set", f"sw{n}", "up", "master", "br0")

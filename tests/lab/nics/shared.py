@@ -311,8 +311,6 @@ def test_faults():
 
         second.capabilities = ()
         assert "CAP_NET_RAW, CAP_NET_ADMIN, CAP_BPF" in refusal(second)
-        assert "cluster-secret-file, tls-cluster or cluster-bus-allow" in refusal(second, "--cluster-enabled", "yes")
-        assert "tls-cluster or cluster-bus-allow" in refusal(second, "--cluster-enabled", "yes", "--cluster-bus-allow", ",")
         assert "not available on a shared interface" in refusal(second, "--ip", "10.77.0.9/24")
 
         with link_changes("sw2") as changes:
@@ -604,7 +602,7 @@ def await_links(nodes, primary):
 
 def test_cluster():
     """Four primaries and a replica on shared interfaces join a Valkey node, and detect a crash."""
-    directives = *OPEN, "cluster-enabled yes", "cluster-node-timeout 30000", "cluster-bus-allow 10.77.0.0/24"
+    directives = *OPEN, "cluster-enabled yes", "cluster-node-timeout 30000", "cluster-bus-port-protected-mode no"
     with contextlib.ExitStack() as stack:
         victim, *others, replica = [stack.enter_context(Shared(Host(i), *directives)) for i in range(2, 7)]
         valkey, = cluster.stock_nodes([7500], tempfile.mkdtemp(), 30000)

@@ -79,6 +79,7 @@ static void node_create(unsigned node)
                 "nic kernel\nbind 0.0.0.0\nprotected-mode no\nmaxclients 200\nlcores 1\nsave \"\"\n"
                 "shutdown-timeout 2\nshutdown-on-sigterm failover\nrepl-diskless-sync-delay 0\n"
                 "repl-timeout 6\nrepl-ping-replica-period 2\ncluster-enabled yes\n"
+                "cluster-bus-port-protected-mode no\n"
                 "cluster-allow-replica-migration no\n"
                 "cluster-node-timeout %u\ncluster-manual-failover-timeout %llu\n",
                 plan.node_timeout_ms, MANUAL_TIMEOUT_NS / MS);

@@ -80,7 +80,8 @@ class Node:
     def __init__(self, number, config):
         self.number, self.directory, self.process = number, files.Mirror(number).root, None
         extra = [os.environ.get(name, "") for name in ("SLOTWIRE_EXTRA", "SLOTWIRE_EXTRA_%d" % number)]
-        lines = ["lcores 1", "protected-mode no", "maxclients 1000", configuration(config + ".conf"), "nic kernel",
+        bus = ["cluster-bus-port-protected-mode no"] if os.environ.get("SLOTWIRE_LAB_BUS", "open") == "open" else []
+        lines = ["lcores 1", "protected-mode no", *bus, "maxclients 1000", configuration(config + ".conf"), "nic kernel",
                  "bind 0.0.0.0", *";".join(extra).split(";")]
         with open(self.directory + "/slotwire.conf", "w") as file:
             file.write("\n".join(lines) + "\n")
