@@ -59,10 +59,6 @@ bool machine_shared_begin(struct machine *m, char err[MACHINE_ERROR_SIZE])
 {
     if (m->shared == NULL)
         return true;
-    log_warning("WARNING: the host's firewall does not filter this node's connections on %s, "
-                "because XDP takes their packets first. Restrict access with bind, a password or "
-                "a firewall in the network",
-                m->shared->name);
     if (host_watch_start(port_host_watch(m->port), lcores_notify, m))
         return true;
     snprintf(err, MACHINE_ERROR_SIZE,
@@ -105,17 +101,19 @@ void machine_shared_info(const struct machine *m, FILE *out)
 }
 
 struct listener_list {
+    const struct xdp_gate *gate;
     unsigned count;
     struct xdp_listener at[XDP_LISTENERS_MAX];
 };
 
-/* An address with a zone does not parse. It is link-local, so the kernel serves it. */
-static void listener_add(void *arg, const char *address, uint16_t port)
+/* An address with a zone does not parse. It is link-local, so the kernel serves it. The kernel
+ * also serves a listener without the gate, which the next tick tries to attach again. */
+static void listener_add(void *arg, const char *address, uint16_t port, int fd)
 {
     struct listener_list *list = arg;
     struct xdp_listener *listener = &list->at[list->count];
     listener->port = port;
-    if (ip_addr_parse(address, &listener->address, NULL))
+    if (ip_addr_parse(address, &listener->address, NULL) && xdp_gate_attach(list->gate, fd))
         list->count++;
 }
 
@@ -123,7 +121,7 @@ void machine_shared_follow_listeners(struct machine *m, const struct control *co
 {
     if (m->shared == NULL)
         return;
-    struct listener_list list = {0};
+    struct listener_list list = {.gate = m->shared->gate};
     control_listeners_each(control, listener_add, &list);
     xdp_endpoints_set_listeners(&m->shared->endpoints, list.at, list.count);
 }

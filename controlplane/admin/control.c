@@ -220,7 +220,8 @@ void control_ports_follow(struct control *c)
 }
 
 void control_listeners_each(const struct control *c,
-                            void (*each)(void *arg, const char *address, uint16_t port), void *arg)
+                            void (*each)(void *arg, const char *address, uint16_t port, int fd),
+                            void *arg)
 {
     local_listeners_each(&c->ways, each, arg);
 }

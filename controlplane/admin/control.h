@@ -83,7 +83,8 @@ bool control_ports_try(struct control *c, const struct config *next, const char 
 void control_ports_follow(struct control *c);
 /* As local_listeners_each(). */
 void control_listeners_each(const struct control *c,
-                            void (*each)(void *arg, const char *address, uint16_t port), void *arg);
+                            void (*each)(void *arg, const char *address, uint16_t port, int fd),
+                            void *arg);
 /* The cluster's file says that this node is a replica. */
 bool control_begins_as_replica(const struct control *c);
 /* Before control_run(): the lcores' mailboxes, for clients of the unix socket and links; borrowed,

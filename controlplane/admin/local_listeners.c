@@ -235,12 +235,13 @@ bool local_listeners_open(struct local_listeners *listeners, const struct accept
 }
 
 void local_listeners_each(const struct local_listeners *listeners,
-                          void (*each)(void *arg, const char *address, uint16_t port), void *arg)
+                          void (*each)(void *arg, const char *address, uint16_t port, int fd),
+                          void *arg)
 {
     for (size_t i = 0; i < count_of(listeners->tcp) && !listeners->stopped; i++) {
         const struct local_listener *l = &listeners->tcp[i];
         if (l->port != 0 && !l->pending && l->acceptor != NULL)
-            each(arg, l->address.text, l->port);
+            each(arg, l->address.text, l->port, acceptor_fd(l->acceptor));
     }
 }
 

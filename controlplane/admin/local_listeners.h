@@ -53,9 +53,10 @@ bool local_listeners_try(struct local_listeners *listeners, const struct config 
 /* Called after CONFIG SET, whether it has succeeded or not: moves the listeners to the published
  * addresses and ports, and adjusts the open file limit to maxclients. */
 void local_listeners_follow(struct local_listeners *listeners);
-/* Calls each() for every open TCP listener, with its numeric address. */
+/* Calls each() for every open TCP listener, with its numeric address and its socket. */
 void local_listeners_each(const struct local_listeners *listeners,
-                          void (*each)(void *arg, const char *address, uint16_t port), void *arg);
+                          void (*each)(void *arg, const char *address, uint16_t port, int fd),
+                          void *arg);
 /* Called several times per second. */
 void local_listeners_tick(struct local_listeners *listeners, uint64_t now_us);
 /* Stops accepting connections. */

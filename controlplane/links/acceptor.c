@@ -344,6 +344,11 @@ void acceptor_tick(struct acceptor *p, uint64_t now_us)
         listener_watch(p, true);
 }
 
+int acceptor_fd(const struct acceptor *p)
+{
+    return p->fd;
+}
+
 unsigned acceptor_clients(const struct acceptor *p)
 {
     return p->open_count;
@@ -355,6 +360,7 @@ void acceptor_free(struct acceptor *p)
         return;
     acceptor_stop(p);
     while (p->clients)
+        // NOLINTNEXTLINE(clang-analyzer-unix.Malloc): a freed client has left the list
         client_free(p->clients);
     free(p);
 }

@@ -56,6 +56,8 @@ void acceptor_stop(struct acceptor *p);
 /* Some times per second. */
 void acceptor_tick(struct acceptor *p, uint64_t now_us);
 unsigned acceptor_clients(const struct acceptor *p);
+/* Returns the listening socket, or -1 if there is none. */
+int acceptor_fd(const struct acceptor *p);
 /* Closes the listener and all clients, and drops pending mail. All lcores must have stopped. */
 void acceptor_free(struct acceptor *p);
 

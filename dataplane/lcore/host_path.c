@@ -36,10 +36,12 @@ bool host_path_connect(struct lcore *l, struct tcp_target *to,
 {
     struct host *host = l->net->host;
     struct ip_addr bound;
+    *opened = NULL;
+    if (!l->worker.config->xdp_bypass_outgoing)
+        return false;
     bool is_bound = ip_addr_parse(l->worker.config->bind_source_addr, &bound, NULL) &&
                     ip_addr_is4(&bound) == ip_addr_is4(&to->address);
     const struct host_route *route = route_find(host, is_bound ? &bound : NULL, &to->address);
-    *opened = NULL;
     if (route == NULL)
         return false;
     if (host->link.started_us == UINT64_MAX)

@@ -1,6 +1,9 @@
 /* Chooses between the node's own stack and a kernel socket for the connections of a shared
  * interface (ADR 56). It counts and logs those that go through the interface by a kernel socket.
  *
+ * The host's firewall cannot filter the connections that the stack opens, so outgoing ones use it
+ * only with xdp-bypass-outgoing. Their kernel sockets are not counted otherwise.
+ *
  * While the node starts, it makes and accepts no connection through the interface, because that
  * would stay on its kernel socket. The peers and the callers retry.
  *

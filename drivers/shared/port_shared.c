@@ -24,6 +24,7 @@
 struct shared_queue {
     alignas(RTE_CACHE_LINE_SIZE) struct port_queue base;
     int sender;
+    struct xdp_gate *gate; /* NULL, except in the first queue */
     unsigned socket_count, socket_next;
     struct xdp_socket *sockets[XDP_QUEUES_MAX];
     uint64_t tx_packets, tx_bytes, tx_errors; /* relaxed; the monitor thread reads them */
@@ -46,13 +47,16 @@ static struct shared_queue *queue_of(struct port_queue *base)
 
 /* ---- on the lcores ---- */
 
-/* The sockets take turns in being first, so that a busy one starves no other. */
+/* The sockets take turns in being first, so that a busy one starves no other. SYNs get at most half
+ * of a burst. */
 static uint16_t queue_rx(struct port_queue *base, struct rte_mbuf **frames, uint16_t n)
 {
     struct shared_queue *q = queue_of(base);
     uint16_t count = 0;
     if (unlikely(q->stage.count > 0))
         tx_stage_retry(&q->stage);
+    if (q->gate != NULL)
+        count = xdp_gate_receive(q->gate, base->pool, frames, (uint16_t)(n - n / 2));
     for (unsigned i = 0; i < q->socket_count && count < n; i++) {
         struct xdp_socket *socket = q->sockets[q->socket_next];
         if (++q->socket_next == q->socket_count)
@@ -181,8 +185,12 @@ static bool queue_init(struct shared_port *port, unsigned index, const struct ea
         .indirect = rte_pktmbuf_pool_create(name, INDIRECT_BUFFERS, 0, 0, 0, lcore->numa_node)};
     if (q->base.wake_fd < 0 || q->stage.offload.indirect == NULL)
         return false;
+    struct epoll_event readable = {.events = EPOLLIN};
+    q->gate = index == 0 ? interface->gate : NULL;
+    if (q->gate != NULL &&
+        epoll_ctl(q->base.wake_fd, EPOLL_CTL_ADD, xdp_gate_fd(q->gate), &readable) != 0)
+        return false;
     for (unsigned i = index; i < interface->queue_count; i += interface->lcore_count) {
-        struct epoll_event readable = {.events = EPOLLIN};
         q->sockets[q->socket_count++] = interface->queues[i];
         if (epoll_ctl(q->base.wake_fd, EPOLL_CTL_ADD, xdp_socket_fd(interface->queues[i]),
                       &readable) != 0)
@@ -302,7 +310,11 @@ struct port_link shared_port_link(const struct shared_port *port)
 
 void shared_port_stats(struct shared_port *port, struct port_stats *stats)
 {
-    *stats = (struct port_stats){0};
+    const struct xdp_gate_stats syns = xdp_gate_stats(port->interface->gate);
+    *stats = (struct port_stats){.rx_packets = syns.packets,
+                                 .rx_bytes = syns.bytes,
+                                 .rx_missed = syns.missed,
+                                 .rx_no_buffer = syns.no_buffer};
     for (unsigned i = 0; i < port->interface->queue_count; i++) {
         const struct xdp_socket_stats rx = xdp_socket_stats(port->interface->queues[i]);
         stats->rx_packets += rx.packets;

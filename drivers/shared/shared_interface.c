@@ -23,6 +23,12 @@ static bool programs_load(struct shared_interface *s, uint32_t connections_max,
                                                 s->multi_buffer};
     if (!xdp_program_load(&s->program, &options))
         return shared_refuse_program(err);
+    s->gate = xdp_gate_new(&s->program);
+    if (s->gate == NULL)
+        return shared_fail(
+            err,
+            "cannot load the socket filter that follows the host's firewall: %s. Use nic kernel",
+            strerror(errno));
     s->observer_fd = xdp_observer_attach(&s->program);
     if (s->observer_fd < 0)
         log_warning("Cannot attach the socket lookup program: %s. The node cannot detect peers "
@@ -84,6 +90,7 @@ static bool queues_open(struct shared_interface *s, char err[SHARED_ERROR_SIZE])
         (errno != EINVAL || s->bound_count == 0))
         return queue_refuse(s, err);
     while (s->queue_count > s->bound_count && s->queue_count > needed)
+        // NOLINTNEXTLINE(clang-analyzer-security.ArrayBound): socket_add() bounds queue_count
         xdp_socket_close(s->queues[--s->queue_count]);
     while (s->queue_count < needed)
         if (!socket_add(s))
@@ -142,6 +149,7 @@ void shared_interface_close(struct shared_interface *s)
     shared_path_fini(&s->path);
     if (s->observer_fd >= 0)
         close(s->observer_fd);
+    xdp_gate_free(s->gate);
     xdp_endpoints_fini(&s->endpoints);
     xdp_program_close(&s->program);
     for (unsigned i = 0; i < s->queue_count; i++)

@@ -13,15 +13,17 @@
 #include "shared_check.h"
 #include "shared_path.h"
 #include "xdp_endpoints.h"
+#include "xdp_gate.h"
 #include "xdp_program.h"
 
 struct shared_interface {
     char name[IFNAMSIZ];
     unsigned ifindex;
     struct xdp_program program;
-    int observer_fd;   /* xdp_observer.h, or -1 */
-    int mode;          /* XDP_MODE_AUTO and so on */
-    bool multi_buffer; /* the program and the sockets accept packets in several buffers */
+    struct xdp_gate *gate; /* lcore 0 receives from it */
+    int observer_fd;       /* xdp_observer.h, or -1 */
+    int mode;              /* XDP_MODE_AUTO and so on */
+    bool multi_buffer;     /* the program and the sockets accept packets in several buffers */
     struct shared_path path;
     struct xdp_endpoints endpoints; /* zero until shared_port_open() */
     uint16_t metrics_port;          /* its listener opens after shared_port_open(); 0: none */

@@ -130,13 +130,13 @@ static void change_log(const struct shared_interface *s, enum shared_obstacle ob
                     "until the node restarts",
                     s->name);
     else if (obstacle == SHARED_DETACHED)
-        log_warning("Cannot attach the XDP program to %s: %s. All connections use kernel sockets, "
-                    "and pass the host's firewall, until that succeeds",
+        log_warning("Cannot attach the XDP program to %s: %s. All connections use kernel sockets "
+                    "until that succeeds",
                     s->name, strerror(error));
     else if (obstacle == SHARED_QUEUES)
         log_warning(
             "The shared interface %s has %u RX queues, but the node has sockets for %u. New "
-            "connections use kernel sockets, and pass the host's firewall, until the node "
+            "connections use kernel sockets until the node "
             "restarts or ethtool -L removes the further queues",
             s->name, s->path.queue_count, s->bound_count);
     else if (shared_path_get(s).obstacle != SHARED_STARTING)

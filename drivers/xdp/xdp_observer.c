@@ -65,20 +65,13 @@ static void observer_build(struct assembler *a, const struct xdp_program *p)
     asm_map_call(a, BPF_FUNC_map_lookup_elem, p->connections, KEY);
     asm_jump_if(a, R0, BPF_JNE, 0, IS_DETOUR);
     asm_map_call(a, BPF_FUNC_map_lookup_elem, p->handshakes, KEY);
-    asm_jump_if(a, R0, BPF_JNE, 0, IS_DETOUR);
-
-    /* The segment has passed the host's firewall, so the kernel can serve this peer. */
-    asm_map_call(a, BPF_FUNC_map_lookup_elem, p->detours, KEY_FIELD(remote));
     asm_jump_if(a, R0, BPF_JEQ, 0, DONE);
-    asm_alu(a, BPF_MOV, R1, 0);
-    asm_store(a, BPF_W, R0, (int)offsetof(struct xdp_detour, syn_tick), R1);
-    asm_jump(a, DONE);
 
     asm_label(a, IS_DETOUR);
     asm_call(a, BPF_FUNC_ktime_get_ns);
     asm_alu(a, BPF_RSH, R0, XDP_TICK_SHIFT);
     asm_alu(a, BPF_ADD, R0, DETOUR_TICKS);
-    asm_stack_store(a, BPF_DW, VALUE, R0); /* which clears syn_tick, on a little-endian CPU */
+    asm_stack_store(a, BPF_DW, VALUE, R0); /* until_tick is the low word, on a little-endian CPU */
     asm_stack_address(a, R3, VALUE);
     asm_alu(a, BPF_MOV, R4, BPF_ANY);
     asm_map_call(a, BPF_FUNC_map_update_elem, p->detours, KEY_FIELD(remote));

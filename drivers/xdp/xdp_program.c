@@ -15,7 +15,6 @@
 
 #define FRAGMENTED_PACKETS_MAX 1024
 #define HANDSHAKES_MAX 65536
-#define UNANSWERED_SYN_TICKS 2 /* so at least one whole tick */
 
 /* Registers that helper calls preserve. */
 #define CONTEXT R6
@@ -63,9 +62,6 @@ enum label {
     IS_SEGMENT,
     IS_QUOTE,
     IS_SYN,
-    DETOUR_HAS_SYN,
-    NODE_SYN,
-    HOST_SYN,
     NODE_SEGMENT,
     HOST_SEGMENT,
     REDIRECT,
@@ -216,37 +212,25 @@ static void detour_find(struct assembler *a, const struct xdp_program *p, enum l
     asm_alu(a, BPF_RSH, R0, XDP_TICK_SHIFT);
 }
 
-/* Goes to NODE_SYN or HOST_SYN. */
-static void detour_syn_build(struct assembler *a, const struct xdp_program *p)
-{
-    detour_find(a, p, NODE_SYN);
-    asm_load(a, BPF_W, R1, DETOUR, DETOUR_FIELD(syn_tick));
-    asm_jump_if(a, R1, BPF_JNE, 0, DETOUR_HAS_SYN);
-    asm_store(a, BPF_W, DETOUR, DETOUR_FIELD(syn_tick), R0);
-    asm_jump(a, HOST_SYN);
-    asm_label(a, DETOUR_HAS_SYN);
-    asm_subtract(a, R0, R1);
-    asm_jump_if(a, R0, BPF_JSLT, UNANSWERED_SYN_TICKS, HOST_SYN);
-    asm_map_call(a, BPF_FUNC_map_delete_elem, p->detours, CONNECTION_FIELD(remote));
-}
-
-/* Goes to NODE_SEGMENT or HOST_SEGMENT, for a segment with SYN and without a connection. */
+/* Goes to HOST_SEGMENT, for a segment with SYN and without a connection. */
 static void syn_build(struct assembler *a, const struct xdp_program *p)
 {
-    asm_jump_if(a, FLAGS, BPF_JSET, TH_ACK | TH_RST, HOST_SYN);
+    /* An abandoned handshake must not capture the rest of the kernel's connection. */
+    asm_map_call(a, BPF_FUNC_map_delete_elem, p->handshakes, CONNECTION);
+    asm_map_call(a, BPF_FUNC_map_delete_elem, p->offers, CONNECTION);
+    asm_jump_if(a, FLAGS, BPF_JSET, TH_ACK | TH_RST, HOST_SEGMENT);
+    asm_jump_if(a, FIRST_FRAGMENT, BPF_JNE, 0, HOST_SEGMENT);
+    /* The connection's later packets will arrive on the same queue, which needs a socket. */
+    asm_load(a, BPF_W, R1, CONTEXT, (int)offsetof(struct xdp_md, rx_queue_index));
+    asm_stack_store(a, BPF_DW, ENDPOINT, R1);
+    jump_unless_found(a, p->sockets, ENDPOINT, HOST_SEGMENT);
     address6_copy(a, ENDPOINT, CONNECTION_FIELD(local));
     /* A 64-bit store also clears the key's padding, on a little-endian CPU. */
     asm_load(a, BPF_H, R1, FRAME_POINTER, CONNECTION_FIELD(local_port));
     asm_stack_store(a, BPF_DW, ENDPOINT_PORT, R1);
-    jump_unless_found(a, p->endpoints, ENDPOINT, HOST_SYN);
-    detour_syn_build(a, p);
-    asm_label(a, NODE_SYN);
-    asm_map_insert(a, p->handshakes, CONNECTION);
-    asm_jump(a, NODE_SEGMENT);
-
-    /* An abandoned handshake must not capture the rest of the kernel's connection. */
-    asm_label(a, HOST_SYN);
-    asm_map_call(a, BPF_FUNC_map_delete_elem, p->handshakes, CONNECTION);
+    jump_unless_found(a, p->endpoints, ENDPOINT, HOST_SEGMENT);
+    jump_if_found(a, p->detours, CONNECTION_FIELD(remote), HOST_SEGMENT);
+    asm_map_insert(a, p->offers, CONNECTION);
     asm_jump(a, HOST_SEGMENT);
 }
 
@@ -334,6 +318,7 @@ static bool maps_create(struct xdp_program *p, const struct xdp_program_options 
            map_create(&p->connections, hash, "connections", connection, word,
                       options->connections_max) &&
            map_create(&p->sockets, BPF_MAP_TYPE_XSKMAP, "sockets", word, word, XDP_QUEUES_MAX) &&
+           map_create(&p->offers, lru, "offers", connection, word, HANDSHAKES_MAX) &&
            map_create(&p->handshakes, lru, "handshakes", connection, word, HANDSHAKES_MAX) &&
            map_create(&p->detours, lru, "detours", sizeof(struct ip_addr),
                       sizeof(struct xdp_detour), XDP_DETOURS_MAX) &&
@@ -341,7 +326,7 @@ static bool maps_create(struct xdp_program *p, const struct xdp_program_options 
                       FRAGMENTED_PACKETS_MAX);
 }
 
-static const struct xdp_program closed = {-1, -1, -1, -1, -1, -1, -1};
+static const struct xdp_program closed = {-1, -1, -1, -1, -1, -1, -1, -1};
 
 bool xdp_program_load(struct xdp_program *p, const struct xdp_program_options *options)
 {
@@ -358,8 +343,8 @@ bool xdp_program_load(struct xdp_program *p, const struct xdp_program_options *o
 
 void xdp_program_close(struct xdp_program *p)
 {
-    const int fds[] = {p->program, p->fragments,   p->detours,  p->handshakes,
-                       p->sockets, p->connections, p->endpoints};
+    const int fds[] = {p->program, p->fragments, p->detours,     p->handshakes,
+                       p->offers,  p->sockets,   p->connections, p->endpoints};
     for (size_t i = 0; i < sizeof(fds) / sizeof(fds[0]); i++)
         if (fds[i] >= 0)
             close(fds[i]);

@@ -2,7 +2,8 @@
  * own TCP connections to the AF_XDP socket of their RX queue, and passes all others to the kernel.
  * A port alone proves nothing, because the host's NAT may use it for another connection.
  *
- * - A SYN without ACK to a listening endpoint begins a handshake, unless its peer has a detour.
+ * - A SYN without ACK to a listening endpoint goes to the kernel, for the host's firewall. Unless
+ *   its peer has a detour, it leaves an offer, which xdp_gate.h turns into a handshake.
  * - Other segments need an entry in `connections`, or one in `handshakes` if they have no SYN. They
  *   may have IPv4 options, but no IPv6 extension headers.
  * - The further IPv4 fragments of a redirected segment follow it, if they arrive after the first.
@@ -11,8 +12,7 @@
  *
  * A peer has a *detour* if its packets reach the kernel without passing the program
  * (xdp_observer.h). After a few seconds, in which the peer can connect again, the detour ends as
- * soon as the program sees an ordinary segment from that peer. It also ends if the peer's SYNs do
- * not reach the kernel's listener, because of the host's firewall.
+ * soon as the program sees an ordinary segment from that peer.
  *
  * Any thread. */
 #pragma once
@@ -38,15 +38,15 @@ struct xdp_connection {
 
 struct xdp_detour {
     uint32_t until_tick; /* a segment ends the detour only from then on */
-    uint32_t syn_tick;   /* of the first SYN that the kernel has not looked up since; 0: none */
 };
 
 /* File descriptors, or -1. The node writes the first three maps. The others are LRU maps of the
- * programs, so a flood of SYNs displaces only handshakes. */
+ * programs, so a flood of SYNs displaces only offers and handshakes. */
 struct xdp_program {
     int endpoints;   /* struct xdp_endpoint: where the node listens */
     int connections; /* struct xdp_connection */
     int sockets;     /* an XSK map, by RX queue */
+    int offers;      /* struct xdp_connection: a SYN that is on its way through the firewall */
     int handshakes;  /* struct xdp_connection; a SYN cookie has no other entry */
     int detours;     /* struct ip_addr, with a struct xdp_detour */
     int fragments;

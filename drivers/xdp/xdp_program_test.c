@@ -10,6 +10,7 @@
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <stdio.h>
+#include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
 #include <bpf/bpf.h>
@@ -65,9 +66,9 @@ static struct xdp_endpoints endpoints;
 
 /* The model's state. The first index is 1 for IPv6. */
 static struct flow {
-    bool is_open, has_handshake;
+    bool is_open, has_offer, has_handshake;
 } flows[2][PEERS][ADDRESSES][PORTS][PORTS];
-static enum detour { NO_DETOUR, OLD_DETOUR, NEW_DETOUR, BLOCKED_DETOUR, DETOURS } detours[2][PEERS];
+static enum detour { NO_DETOUR, OLD_DETOUR, NEW_DETOUR, DETOURS } detours[2][PEERS];
 static bool fragments_of_node[PEERS][ADDRESSES][IDS];
 
 static struct ip_addr address_of(bool ip6, unsigned last)
@@ -184,10 +185,8 @@ static bool model_takes_segment(const struct packet *p)
     if (flow->is_open)
         return true;
     bool opens = p->flags == TH_SYN && p->address == HOST_ADDRESS && p->port == ACTIVE_PORT;
-    if (opens && *detour == BLOCKED_DETOUR)
-        *detour = NO_DETOUR;
     if (p->flags & TH_SYN)
-        flow->has_handshake = opens && *detour == NO_DETOUR;
+        *flow = (struct flow){.has_offer = opens && p->part == WHOLE && *detour == NO_DETOUR};
     else if (!flow->has_handshake && !(p->flags & (TH_FIN | TH_RST)) && *detour == OLD_DETOUR)
         *detour = NO_DETOUR;
     return flow->has_handshake;
@@ -262,9 +261,8 @@ static void state_change(void)
                                       address_of(p.ip6, 1 + p.address), ports[p.remote_port],
                                       ports[p.port]};
     /* The times are in the far past or future, so that the test's speed does not matter. */
-    static const struct xdp_detour values[DETOURS] = {[OLD_DETOUR] = {0, UINT32_MAX},
-                                                      [NEW_DETOUR] = {UINT32_MAX, UINT32_MAX},
-                                                      [BLOCKED_DETOUR] = {UINT32_MAX, 1}};
+    static const struct xdp_detour values[DETOURS] = {[OLD_DETOUR] = {0},
+                                                      [NEW_DETOUR] = {UINT32_MAX}};
     enum detour detour = OLD_DETOUR + draw_rarely(DETOURS - OLD_DETOUR);
     assert_int_equal(xdp_endpoints_has_detour(&endpoints, &c.remote),
                      detours[p.ip6][p.peer] != NO_DETOUR);
@@ -280,8 +278,30 @@ static void state_change(void)
         break;
     default:
         xdp_endpoints_connection_remove(&endpoints, &c);
-        *flow_of(&p) = (struct flow){0};
+        *flow_of(&p) = (struct flow){.has_offer = flow_of(&p)->has_offer};
     }
+}
+
+/* Checks the packet's offer. If the firewall accepts it, does what the gate would do. Returns true
+ * if a handshake has begun. */
+static bool offer_follow(const struct packet *p, bool accepted)
+{
+    const struct ip_addr remote = address_of(p->ip6, 100 + p->peer);
+    const struct ip_addr local = address_of(p->ip6, 1 + p->address);
+    struct xdp_connection key = {.remote_port = htons(ports[p->remote_port]),
+                                 .local_port = htons(ports[p->port])};
+    struct flow *flow = flow_of(p);
+    uint32_t value = 0;
+    memcpy(key.remote, remote.b, sizeof(key.remote));
+    memcpy(key.local, local.b, sizeof(key.local));
+    assert_int_equal(bpf_map_lookup_elem(program.offers, &key, &value) == 0, flow->has_offer);
+    if (!flow->has_offer || !accepted)
+        return false;
+    assert_int_equal(bpf_map_delete_elem(program.offers, &key), 0);
+    assert_int_equal(bpf_map_update_elem(program.handshakes, &key, &value, BPF_ANY), 0);
+    flow->has_offer = false;
+    flow->has_handshake = true;
+    return true;
 }
 
 static uint32_t verdict_of(const struct frame *f)
@@ -296,14 +316,14 @@ static uint32_t verdict_of(const struct frame *f)
 static void test_verdicts_match_the_model(void **state)
 {
     const uint32_t queue = 0;
-    unsigned redirected[KINDS][PARTS] = {{0}};
+    unsigned redirected[KINDS][PARTS] = {{0}}, handshakes = 0;
     const struct xdp_program_options options = {16, 1024, xdp_has_multi_buffer()};
     assert_true(xdp_program_load(&program, &options));
     listen_on_active_port();
     const struct packet syn = {.kind = SEGMENT, .flags = TH_SYN};
     const struct frame request = frame_build(&syn);
-    assert_true(model_is_for_node(&syn, true));
-    assert_int_equal(verdict_of(&request), XDP_PASS); /* the queue has no socket yet */
+    assert_int_equal(verdict_of(&request), XDP_PASS);
+    assert_false(offer_follow(&syn, true)); /* the queue has no socket yet */
     struct xdp_socket *socket = xdp_socket_new();
     assert_non_null(socket);
     /* The node binds some sockets, and uses the maps, after it has dropped its capabilities. */
@@ -326,7 +346,9 @@ static void test_verdicts_match_the_model(void **state)
                 "address %u, port %u, %zu bytes",
                 i, for_node, p.kind, p.part, p.ip6, p.tags, p.options, p.address, p.port, f.len);
         redirected[p.kind][p.part] += for_node;
+        handshakes += offer_follow(&p, draw(2) == 0);
     }
+    assert_true(handshakes > 0);
     for (unsigned part = WHOLE; part < PARTS; part++)
         assert_true(redirected[SEGMENT][part] > 0);
     assert_true(redirected[ERROR_TOO_BIG][WHOLE] > 0);

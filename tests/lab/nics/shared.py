@@ -23,7 +23,7 @@ from tests.lib.pod_network import SYN, Pod, bpf
 from tests.lib.resp import Client, Closed
 from tests.lib.stock import info
 
-OPEN = "protected-mode no", "hugepages no", "packet-buffers 4096"
+OPEN = "protected-mode no", "hugepages no", "packet-buffers 4096", "xdp-bypass-outgoing yes"
 LARGE = random.Random(1).randbytes(300000)
 ECHO_PORT = 7
 # Without multi-buffer AF_XDP, generic XDP cannot deliver the unsegmented packets of a veth peer.
@@ -120,9 +120,8 @@ def test_queues():
 def test_access():
     host = Host(2)
     on(host, "ip addr add 10.77.0.102/24 dev eth0")
-    with Shared(host, "hugepages no", "enable-protected-configs yes") as node:
+    with Shared(host, "hugepages no", "enable-protected-configs yes"):
         local = host.client()
-        assert node.has_logged("the host's firewall does not filter")
         expect("protected mode", Client(host.ip).read()[:6], b"DENIED")
         ok(local, "CONFIG", "SET", "protected-mode", "no")
         old = [bypassing_client(host, address) for address in (host.ip, host.ip6, "10.77.0.102")]
@@ -142,6 +141,52 @@ def test_access():
         bypassing_client(host, host.ip, 40001)
         on(host, "sysctl -qw net.ipv4.ip_local_port_range='41000 42000'")
         within(60, "the node is healthy", lambda: health(host, 40003) == "ok\n")
+
+
+def is_dropped(address, port):
+    try:
+        socket.create_connection((address, port), 1.5).close()
+    except TimeoutError:
+        return True
+    return False
+
+
+def test_firewall():
+    """The firewall judges each connection once, by rules that may change while the node runs."""
+    host, primary = Host(2), Ours(1)
+    addresses = host.ip, host.ip6
+
+    def rules(*lines):
+        on(host, "nft 'flush table inet f; %s'" % "; ".join("add rule inet f " + line for line in lines))
+
+    on(host, "nft 'add table inet f; add chain inet f in { type filter hook input priority 0; }; "
+       "add chain inet f out { type filter hook output priority 0; }'")
+    with Shared(host, "protected-mode no", "hugepages no", "lcores 2") as node:
+        local = host.client()
+        # As ufw and firewalld do it.
+        rules("in ct state established,related accept", "in iif eth0 tcp dport 6379 ct state new counter accept",
+              "in iif eth0 meta l4proto tcp drop")
+        clients = [bypassing_client(host, address) for address in addresses * 4]
+        expect("packets that the rule has seen", int(re.search(r"packets (\d+)", on(host, "nft list ruleset"))[1]), len(clients))
+
+        rules("in iif eth0 meta l4proto tcp drop")
+        expect("dropped clients", [is_dropped(address, 6379) for address in addresses], [True, True])
+        ok(local, "CONFIG", "SET", "port", 6400)
+        expect("a dropped client of a new listener", is_dropped(host.ip, 6400), True)
+        for client in clients:
+            exchange(client)
+        rules("in iif eth0 tcp dport 6400 reject with tcp reset")
+        expect("rejected clients", [is_refused(address, 6400) for address in addresses], [True, True])
+
+        rules(f"out ip daddr {primary.host} tcp dport 6379 reject with tcp reset")
+        bypassing_client(host, host.ip, 6400)
+        ok(local, "SET", "key", "value")
+        migrate = "MIGRATE", primary.host, primary.port, "key", 0, 10000
+        expect("an outgoing connection", local.call(*migrate)[:5], b"IOERR")
+        ok(local, "CONFIG", "SET", "xdp-bypass-outgoing", "yes")
+        ok(local, *migrate)
+        expect("connections that count as a lost bypass", info(local, "slotwire")["shared_kernel_connections"], "0")
+        assert not node.has_logged("miss the XDP hook")
 
 
 def test_changes():
@@ -438,11 +483,11 @@ def test_outgoing():
 
 
 def test_jumbo():
-    """The bypass survives changes of the MTU, behind a firewall that admits no client of the kernel."""
+    """The bypass survives changes of the MTU, behind a firewall that admits only the SYN of each client."""
     host = Host(2)
     echo = Echo(host)
     on(host, "nft 'add table inet f; add chain inet f in { type filter hook input priority 0; }; "
-       "add rule inet f in iif eth0 tcp dport 6379 drop'")
+       "add rule inet f in iif eth0 tcp dport 6379 tcp flags ack drop'")
     jumbo_mode = "xdp_native" if MULTI_BUFFER else "xdp_generic"
 
     def await_mode(mode):
@@ -532,12 +577,10 @@ def test_added_queues():
 
 
 def test_detour():
-    """A client's packets arrive on another interface for a while. The firewall admits no client on the shared one."""
+    """A client's packets arrive on another interface for a while."""
     host = Host(2)
     run("ip", "link", "add", "side", "up", "type", "veth", "peer", "name", "eth1", "netns", host.holder.pid)
-    on(host, "sysctl -qw net.ipv4.conf.all.rp_filter=0 net.ipv4.conf.eth1.rp_filter=0; ip link set eth1 up; "
-       "nft 'add table inet f; add chain inet f in { type filter hook input priority 0; }; "
-       "add rule inet f in iif eth0 tcp dport 6379 drop'")
+    on(host, "sysctl -qw net.ipv4.conf.all.rp_filter=0 net.ipv4.conf.eth1.rp_filter=0; ip link set eth1 up")
     mac = on(host, "ip -br link show eth1").split()[2]
     with Shared(host, *OPEN):
         client = bypassing_client(host, host.ip)
@@ -546,6 +589,7 @@ def test_detour():
         expect("the connection is reset", is_reset(client), True)
         exchange(Client(host.ip, timeout=60))
         run("ip", "route", "del", host.ip)
+        within(60, "the detour ends", lambda: served_by_node(host, host.ip))
         bypassing_client(host, host.ip)
 
 
