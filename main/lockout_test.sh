@@ -40,7 +40,7 @@ echo 'user default on nopass' > data/open.acl
 echo 'user app on >secret' > data/other.acl
 check 0 "${routed[@]}" --dir data --aclfile closed.acl
 check 1 "${routed[@]}" --dir data --aclfile open.acl --requirepass secret
-check 1 "${routed[@]}" --dir data --aclfile other.acl
+check 0 "${routed[@]}" --dir data --aclfile other.acl
 check 0 "${routed[@]}" --dir data --aclfile other.acl --requirepass secret
 
 exit "$failed"

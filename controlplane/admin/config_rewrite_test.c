@@ -459,7 +459,8 @@ static void test_memory_is_short(void **state)
         assert_true(refusals < 40);
         memory_limit((refusals + 1) * (rlim_t)(3 << 20));
         bool read = users_load_file(config, &users, why);
-        assert_true(read ? users.count == 1000 : strstr(why, "memory") != NULL);
+        /* The file lacks the default user, which is added. */
+        assert_true(read ? users.count == 1000 + 1 : strstr(why, "memory") != NULL);
         users_file_free(&users);
         done = config_rewrite(more, test_path(&folder, "a.conf"), err);
         memory_limit(0);

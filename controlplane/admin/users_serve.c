@@ -78,6 +78,35 @@ void users_load(struct admin_request *request, const struct config *config,
                  err);
 }
 
+/* An operator who has listed users expects clients to log in. An empty file lists none yet. */
+static bool leaves_default_open(const struct users_file *users, const struct config *config)
+{
+    for (uint32_t i = 0; i < users->count; i++)
+        if (slice_equal(users->rows[i].name, slice_str(USERS_DEFAULT)))
+            return false;
+    return users->count > 0 && config->requirepass.len == 0;
+}
+
+/* Parses the text again, with a default user that accepts no login. That user keeps its
+ * permissions, so that the client that has run ACL LOAD can still correct the file. */
+static bool default_disable(struct slice text, const struct config *config,
+                            struct users_file *users, char err[USERS_ERROR_SIZE])
+{
+    static const char line[] = "\nuser " USERS_DEFAULT " off ~* &* +@all";
+    char *whole = malloc(text.len + sizeof(line));
+    users_file_free(users);
+    if (whole == nullptr) {
+        snprintf(err, USERS_ERROR_SIZE, "Error loading ACLs: %s.", strerror(ENOMEM));
+        return false;
+    }
+    memcpy(whole, text.data, text.len);
+    memcpy(whole + text.len, line, sizeof(line));
+    bool read = users_file_read(slice_from(whole, text.len + strlen(line)), config->aclfile,
+                                config_channels_open(config), users, err);
+    free(whole);
+    return read;
+}
+
 bool users_load_file(const struct config *config, struct users_file *users,
                      char err[USERS_ERROR_SIZE])
 {
@@ -92,6 +121,8 @@ bool users_load_file(const struct config *config, struct users_file *users,
     }
     bool read = users_file_read(slice_from(text, len), config->aclfile,
                                 config_channels_open(config), users, err);
+    if (read && leaves_default_open(users, config))
+        read = default_disable(slice_from(text, len), config, users, err);
     free(text);
     return read;
 }
@@ -100,6 +131,6 @@ void users_warn_open(const struct config *config)
 {
     if (users_are_open(users_get()) && !config->protected_mode)
         log_warning("WARNING: any client can connect as the default user without a password: %s "
-                    "allows it or does not define that user, and protected-mode is no",
+                    "allows it or is empty, and protected-mode is no",
                     config->aclfile);
 }

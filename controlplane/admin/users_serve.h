@@ -23,5 +23,5 @@ void users_load(struct admin_request *request, const struct config *config,
 bool users_load_file(const struct config *config, struct users_file *users,
                      char err[USERS_ERROR_SIZE]);
 /* Called after the users of aclfile have been applied. Logs a warning if remote clients can use the
- * default user without a password, as when the file does not define that user. */
+ * default user without a password, as when the file is empty. */
 void users_warn_open(const struct config *config);

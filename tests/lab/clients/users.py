@@ -63,6 +63,15 @@ def in_an_acl_file(node):
     ok(node, "ACL", "LOAD")
     within(1, "the warning about an empty file",
            lambda: b"WARNING: any client can connect as the default user without a password" in node.lab("log")[start:])
+
+    file.write_text(re.sub(r"(?m)^user default .*\n", "", good).rstrip())
+    ok(node, "ACL", "LOAD")
+    for when in "ACL LOAD", "a restart":
+        expect(f"a file without the default user, after {when}", Client(node.host).call("FLUSHALL")[:6], b"NOAUTH")
+        ok(as_ann(node), "SET", "k", "v")
+        node.stop()
+        node.start()
+    ok(node, "AUTH", "ann", PASSWORD)
     file.write_text(good)
     ok(node, "ACL", "LOAD")
     ok(node, "CONFIG", "REWRITE")
