@@ -29,6 +29,7 @@ spec:
     - ports: [{port: 16379}]
       from: [{podSelector: {matchLabels: {app: slotwire}}}]
     - ports: [{port: 9121}]
+      from: [{podSelector: {}}]
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget

@@ -490,6 +490,8 @@ def test_networks():
 def test_monitoring_and_policy(default):
     rules = yaml.safe_load((ROOT / "configs/monitoring/alerts.yml").read_text())
     expect("the alerts", yaml.safe_load(default["ConfigMap-alerts"]["data"]["slotwire-alerts.yml"]), rules)
+    expect("the default scrapers", default["NetworkPolicy"]["spec"]["ingress"][2],
+           {"ports": [{"port": 9121}], "from": [{"podSelector": {}}]})
     peer = {"podSelector": {"matchLabels": {"role": "peer"}}}
     release = Release(metrics={"operator": True}, networkPolicy={"clients": [peer], "scrapers": [peer]})
     expect("the operator's objects", (release["PrometheusRule-alerts"]["spec"], "PodMonitor" in release), (rules, True))

@@ -58,7 +58,7 @@ metrics:
 networkPolicy:
   enabled: true
   clients: [] # the peers that may connect to port 6379. Empty: all.
-  scrapers: [] # the same for port 9121
+  scrapers: [] # the same for port 9121, which has no password. Empty: the pods of this namespace.
   extraIngress: [] # further rules, such as for the ports of extraContainers
 
 # The keeper only creates the cluster and reconnects its nodes. You add new pods with `slotwire cluster reconcile`.

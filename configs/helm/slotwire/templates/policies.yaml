@@ -35,6 +35,8 @@ spec:
     - ports: [{port: 9121}]
       {{- with .Values.networkPolicy.scrapers }}
       from: {{ toJson . }}
+      {{- else }}
+      from: [{podSelector: {}}]
       {{- end }}
     {{- range .Values.networkPolicy.extraIngress }}
     - {{ toJson . }}
