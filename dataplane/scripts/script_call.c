@@ -155,6 +155,9 @@ static const char *refusal(struct script_run *run, lua_State *L, const struct co
         return "ERR This Redis command is not allowed from script";
     if (!(command->flags & CMD_STALE) && admit_is_stale(run->call))
         return "ERR Can not execute the command on a stale replica";
+    if (command->flags & CMD_READONLY && admit_copy_is_missing(run->call->worker) &&
+        !call_is_applied(run->call))
+        return ADMIT_NO_COPY;
     const char *text =
         likely_true(session_is_unrestricted(run->call->session)) || call_is_applied(run->call)
             ? NULL

@@ -65,9 +65,17 @@ bool admit_is_stale(const struct call *c)
            copy_is_stale(c->worker);
 }
 
+/* A replica with keys serves them after a restart or a failover too, until its link is up. */
+bool admit_copy_is_missing(const struct worker *w)
+{
+    const struct repl_view *view = repl_view_get(&w->node->repl);
+    return view && view->role == REPL_ROLE_REPLICA && !view->copied &&
+           view->link != REPL_LINK_CONNECTED && ks_count(w->ks->shared) == 0;
+}
+
 bool admit_copy_is_readable(const struct worker *w)
 {
-    return !copy_is_stale(w) && !redirect_copy_lags(w);
+    return !copy_is_stale(w) && !admit_copy_is_missing(w) && !redirect_copy_lags(w);
 }
 
 enum admit_decision admit_unclaimed_step(const struct worker *w)

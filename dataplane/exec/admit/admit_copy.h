@@ -11,8 +11,11 @@
 bool admit_only_reads(const struct call *c);
 /* Returns true if the link to the primary is down and replica-serve-stale-data is no. */
 bool admit_is_stale(const struct call *c);
-/* Returns true if a replica may serve reads: its data is neither stale in that sense nor older than
- * replica-max-lag-ms. */
+/* Returns true on a replica that has not received any data yet. Reads get this error. */
+bool admit_copy_is_missing(const struct worker *w);
+#define ADMIT_NO_COPY "MASTERDOWN This replica has not received its primary's data yet."
+/* Returns true if a replica may serve reads: its data is neither stale nor missing in those senses,
+ * nor older than replica-max-lag-ms. */
 bool admit_copy_is_readable(const struct worker *w);
 /* admit_may_write() returns false if the call would modify read-only data. The caller then replies
  * with admit_write_refusal(), which returns one of these errors. On a writable replica it notes the

@@ -114,6 +114,8 @@ static enum admit_decision check_copy(struct call *c, struct admit_refusal *r)
         return admit_refuse(
             r, "MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set "
                "to 'no'.");
+    if (admit_flags(c) & CMD_READONLY && admit_copy_is_missing(c->worker))
+        return admit_refuse(r, ADMIT_NO_COPY);
     if (redirect_copy_lags(c->worker) && admit_flags(c) & CMD_READONLY)
         return admit_refuse(r, "MASTERDOWN The data of this replica may be older than "
                                "'replica-max-lag-ms' allows.");
