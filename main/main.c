@@ -9,6 +9,7 @@
 #include "aof_move.h"
 #include "aof_resume.h"
 #include "aof_rewrite.h"
+#include "aof_unread.h"
 #include "aof_watch.h"
 #include "barrier_hold.h"
 #include "boot_aof.h"
@@ -21,6 +22,7 @@
 #include "commit.h"
 #include "config.h"
 #include "config_apply.h"
+#include "config_durability.h"
 #include "config_file.h"
 #include "config_kernel.h"
 #include "config_log.h"
@@ -424,6 +426,11 @@ static void on_not_loaded(void *arg)
     control_stop(run->control, "no data");
 }
 
+static bool has_other_copy(void *arg)
+{
+    return control_has_other_copy(((struct run *)arg)->control);
+}
+
 /* ---- the machine ---- */
 
 static void report(struct machine *m)
@@ -473,7 +480,13 @@ static enum boot_load_begun data_load(struct run *run)
         return BOOT_LOAD_FAILED;
     if (restored == BOOT_RESTORED)
         control_restores(run->control);
-    aof_warn_unread(config_get());
+    char finding[AOF_ERROR_SIZE];
+    enum aof_unread unread = aof_unread_find(config_get(), ".", finding);
+    if (unread != AOF_UNREAD_NONE)
+        log_warning("%s%s", finding, unread == AOF_UNREAD_CONFLICT ? ". Exiting." : "");
+    if (unread == AOF_UNREAD_CONFLICT)
+        return BOOT_LOAD_FAILED;
+    aof_warn_other_names(config_get());
     writable_replica_check(run);
     if (!config_get()->appendonly)
         return boot_load_begin(&run->boot);
@@ -481,13 +494,16 @@ static enum boot_load_begun data_load(struct run *run)
                                  .control = run->boot.control,
                                  .loaded = on_loaded,
                                  .failed = on_not_loaded,
-                                 .arg = run};
+                                 .has_other_copy = has_other_copy,
+                                 .arg = run,
+                                 .rdb_is_foreign = unread == AOF_UNREAD_OLDER_RDB};
     return boot_aof_begin(&run->aof);
 }
 
 static int machine_run(struct machine *m, struct control *control, struct run *run)
 {
     report(m);
+    log_notice("%s", config_durability_text(config_get()));
     for (unsigned i = 0; i < m->lcore_count; i++)
         run->lcore_mail[i] = &m->lcores[i]->worker.mailbox;
     control_lcores_set(control, run->lcore_mail, m->lcore_count);
@@ -640,13 +656,15 @@ static bool start_test(const struct config *config, struct config_trace *trace,
 static int config_test(struct config *config, struct config_trace *trace)
 {
     char err[CONFIG_APPLY_ERROR_SIZE];
-    bool good = start_test(config, trace, err);
+    static_assert(sizeof(err) >= AOF_ERROR_SIZE);
+    bool good = start_test(config, trace, err) &&
+                aof_unread_find(config, config->dir, err) != AOF_UNREAD_CONFLICT;
     config_trace_notes(trace, note_print);
     config_free(config);
     if (!good)
         return fail_placed(trace, err);
-    puts("The configuration is fine. (Not checked: the network port, available memory, the data "
-         "files, and whether the addresses and sockets are in use.)");
+    puts("The configuration is fine. (Not checked: the network port, available memory, the contents "
+         "of the data files, and whether the addresses and sockets are in use.)");
     return EXIT_SUCCESS;
 }
 

@@ -12,6 +12,7 @@ from bench.lib.side_by_side import Command, Server, batches, memory, options_par
 
 Case = Callable[[Server], list[Command]]
 CLIENTS = 3000
+AOF = "--appendonly", "yes", "--appendfsync", "everysec"
 CLUSTER = "--cluster-enabled", "yes"
 LARGE_VALUE = b"v" * 100_000
 LIST = "RPUSH", "k", *(f"element{i}" for i in range(600))
@@ -121,7 +122,7 @@ def main() -> None:
     options, files = options_parse(), resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     resource.setrlimit(resource.RLIMIT_NOFILE, (files, files))
     for label in filter(options.only.search, CASES):
-        with serving(options, *{"cluster": CLUSTER, "aof": ("--appendonly", "yes")}.get(label.partition("_")[0], ())) as servers:
+        with serving(options, *{"cluster": CLUSTER, "aof": AOF}.get(label.partition("_")[0], ())) as servers:
             commands = {server: CASES[label](server) for server in servers}
             requests = {server: batches(commands[server]) for server in servers}
             count = len(commands[servers[0]]) * len(servers[0].senders)

@@ -104,6 +104,7 @@ static void config_begin(const struct engine_options *o)
     if (o->aof != NULL) {
         setting(config, "appendonly", "yes");
         setting(config, "appendfsync", "no");
+        setting(config, "aof-write-before-reply", "no");
         setting(config, "auto-aof-rewrite-percentage", "0");
     }
     config_publish(config);

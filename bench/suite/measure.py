@@ -18,7 +18,7 @@ from tests.lib.stock import ask, info
 
 HOST, FIRST_PORT = "127.0.0.1", 7000
 START_SECONDS, STEP_SECONDS = 30, 600
-NODE_ARGUMENTS = "--nic", "kernel", "--lcores", "1", "--redis-compatibility", "7.4"
+NODE_ARGUMENTS = "--nic", "kernel", "--lcores", "1", "--redis-compatibility", "7.4", "--aof-write-before-reply", "no"
 stopping = threading.Event()
 
 

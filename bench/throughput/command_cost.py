@@ -46,7 +46,7 @@ LIMITED = "--maxmemory", "1gb", "--maxmemory-policy"
 SETUPS = {
     "plain": (),
     "production": (*LIMITED, "allkeys-s3fifo", "--cluster-enabled", "yes", "--appendonly", "yes", "--appendfsync", "no",
-                   "--auto-aof-rewrite-percentage", "0"),
+                   "--aof-write-before-reply", "no", "--auto-aof-rewrite-percentage", "0"),
     "lru": (*LIMITED, "allkeys-lru"),
     "s3fifo": (*LIMITED, "allkeys-s3fifo"),
 }

@@ -98,6 +98,7 @@ pair_start() {
   local i=$1 row=$2 directives=('repl-diskless-sync-delay 0') cpu=0
   if is_production "$i"; then
     directives+=('maxmemory 8gb' "maxmemory-policy $policy" 'cluster-enabled yes' 'appendonly yes'
+      'appendfsync everysec' 'aof-write-before-reply no'
       'auto-aof-rewrite-percentage 0' 'client-output-buffer-limit replica 2gb 0 0'
       'user app on >secret ~key:* +@read +@write +@connection -@dangerous')
   fi

@@ -69,6 +69,7 @@ struct config {
     char *users;   /* user: words, a line feed behind each, two behind a user; never NULL */
     uint32_t notify_events;   /* notify-keyspace-events: enum notify_class */
     bool save_given;          /* by the file or the command line */
+    bool appendonly_given;    /* the same */
     bool kernel_sockets;      /* nic is "kernel": the node has no DPDK port */
     bool bind_given;          /* otherwise its value depends on nic */
     uint32_t floating_named;  /* bits, by the places in floating_ip: config_floating_named() */

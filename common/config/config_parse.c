@@ -2,6 +2,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include "check.h"
+#include "config_durability.h"
 #include "config_kernel.h"
 #include "config_table.h"
 #include "notify_class.h"
@@ -251,5 +252,7 @@ bool config_set(struct config *config, struct slice name, const struct slice *wo
     if (!set_option(config, index, words, word_count, booting, err))
         return false;
     config_kernel_follow(config, option_resolve(index)->name);
+    if (booting)
+        config_durability_follow(config, option_resolve(index)->name);
     return true;
 }

@@ -228,6 +228,10 @@ static void text_add_missing(struct text *text, const char *path, const struct c
             text_add_line(text, "", slice_str(generated_comment));
         *commented = true;
         text_add_option(text, path, config, i);
+        if (i == config_option_find(slice_str("save"))) { /* appendonly's default depends on it */
+            config_free(effect);
+            effect = new_effect(path, text);
+        }
     }
     config_free(effect);
 }

@@ -271,6 +271,13 @@ void control_restores(struct control *c)
         cluster_shell_restores(c->server.cluster);
 }
 
+bool control_has_other_copy(const struct control *c)
+{
+    if (c->server.cluster != NULL)
+        return cluster_shell_has_other_copy(c->server.cluster);
+    return config_get()->replicaof[0] != '\0';
+}
+
 void control_no_file(struct control *c)
 {
     if (c->server.replication != NULL)

@@ -2,11 +2,13 @@
 #include <fcntl.h>
 #include <sys/stat.h>
 #include <unistd.h>
+#include "aof_frame.h"
 #include "site_record_log.h"
 
 #define TAIL_MAX_BYTES (2 * SITE_HEARTBEATS_MAX_BYTES)
 #define PING_HEAD "*2\r\n$4\r\nPING\r\n$"
 #define LINE_END_BYTES 2
+#define FILE_BYTES_PER_LOG_BYTE 3 /* at worst, each PING has a header */
 
 /* Returns the length of the stamp with which the bytes end, or 0. A stamp has only one asterisk. */
 static size_t last_stamp_len(struct slice bytes, const char *replid)
@@ -36,6 +38,18 @@ static size_t last_heartbeat_len(struct slice bytes, const char *replid)
     return last_stamp_len(bytes, replid);
 }
 
+/* The same for the header of a frame, which is no part of the replication stream. */
+static size_t last_header_len(struct slice bytes)
+{
+    size_t len = bytes.len < AOF_FRAME_HEADER_SIZE ? bytes.len : AOF_FRAME_HEADER_SIZE;
+    const uint8_t *end = bytes.data + bytes.len, *start = memrchr(end - len, '#', len);
+    len = start ? (size_t)(end - start) : 0;
+    bool is_header = len > strlen(AOF_FRAME_MAGIC) &&
+                     memcmp(start, AOF_FRAME_MAGIC, strlen(AOF_FRAME_MAGIC)) == 0 &&
+                     memchr(start, '\n', len) == end - 1;
+    return is_header ? len : 0;
+}
+
 static struct text tail_read(int fd, uint64_t max_bytes)
 {
     struct text tail = {0};
@@ -55,13 +69,20 @@ struct text aof_stamps_read(const struct aof *a, const struct aof_resume *point)
     int fd = openat(a->folder_fd, name, O_RDONLY | O_CLOEXEC);
     if (fd < 0)
         return (struct text){0};
-    struct text tail =
-        tail_read(fd, point->offset < TAIL_MAX_BYTES ? point->offset : TAIL_MAX_BYTES);
+    struct text tail = tail_read(fd, FILE_BYTES_PER_LOG_BYTE * TAIL_MAX_BYTES);
     close(fd);
-    size_t first = tail.len;
-    for (size_t len;
-         first > 0 && (len = last_heartbeat_len(slice_from(tail.data, first), point->replid));)
+    uint64_t max_bytes = point->offset < TAIL_MAX_BYTES ? point->offset : TAIL_MAX_BYTES;
+    size_t first = tail.len; /* the heartbeats are collected at the end, without the headers */
+    for (size_t unread = tail.len; unread > 0;) {
+        const struct slice before = slice_from(tail.data, unread);
+        size_t header_len = last_header_len(before);
+        size_t len = header_len > 0 ? 0 : last_heartbeat_len(before, point->replid);
+        if (header_len + len == 0 || tail.len - first + len > max_bytes)
+            break;
+        unread -= header_len + len;
         first -= len;
+        memmove(tail.data + first, tail.data + unread, len);
+    }
     tail.len -= first;
     if (tail.len > 0)
         memmove(tail.data, tail.data + first, tail.len);

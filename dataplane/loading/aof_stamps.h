@@ -1,7 +1,8 @@
 /* The stamps (site_slots.h) at the end of an AOF. A standby's position does not advance over them,
  * so it can resume after a graceful restart only if the backlog has them again.
  *
- * Owner: the calling thread, which blocks on the read. Bound: twice SITE_HEARTBEATS_MAX_BYTES. */
+ * Owner: the calling thread, which blocks on the read. Bound: six times SITE_HEARTBEATS_MAX_BYTES.
+ */
 #pragma once
 #include "aof.h"
 #include "text.h"

@@ -6,6 +6,7 @@
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
+#include "aof_damage.h"
 #include "aof_files.h"
 #include "aof_kept.h"
 #include "aof_leftovers.h"
@@ -13,6 +14,7 @@
 #include "aof_stamps.h"
 #include "aof_tail.h"
 #include "barrier.h"
+#include "boot_restore.h"
 #include "check.h"
 #include "clock.h"
 #include "config.h"
@@ -56,6 +58,24 @@ static void fail(struct boot_aof *b, const char *name, const char *why)
         b->failed(b->arg);
 }
 
+/* A checksum has failed. If another node has the data, this one exits, and its next start fetches
+ * the data from there. Returns false, and does nothing, otherwise. */
+static bool repair_begin(struct boot_aof *b, const char *name, const char *why)
+{
+    char error[BOOT_ERROR_SIZE];
+    if (b->again || b->imports || !b->has_other_copy(b->arg))
+        return false;
+    log_warning("The append-only file is damaged: %s: %s", name, why);
+    aof_files_close(aof_of(b));
+    if (boot_discard_damaged(config_get(), error))
+        log_warning("The next start fetches the data from the other nodes. Exiting.");
+    else
+        log_warning("Cannot move the damaged files aside: %s. Exiting.", error);
+    b->ended = true;
+    b->failed(b->arg);
+    return true;
+}
+
 /* ---- a file as a stream ---- */
 
 static struct boot_aof *boot_of(const struct stream *s)
@@ -86,7 +106,7 @@ static size_t file_read(struct stream *s, uint8_t *to, size_t max)
 {
     struct boot_aof *b = boot_of(s);
     ssize_t len;
-    if (b->error != 0)
+    if (b->error != 0 || b->frames.state == AOF_READER_DAMAGED)
         return 0;
     progress_log(b);
     if (max > b->zeros_at - b->read_at)
@@ -96,7 +116,7 @@ static size_t file_read(struct stream *s, uint8_t *to, size_t max)
     } while (len < 0 && errno == EINTR);
     b->error = len < 0 ? errno : 0;
     b->read_at += len < 0 ? 0 : (uint64_t)len;
-    return len < 0 ? 0 : (size_t)len;
+    return len > 0 && aof_reader_feed(&b->frames, slice_from(to, (size_t)len)) ? (size_t)len : 0;
 }
 
 static struct slice file_peek(struct stream *s)
@@ -270,7 +290,8 @@ static bool cut_off(struct boot_aof *b, const struct aof_file *file)
     aof_of(b)->torn_bytes = torn_end(b, &tail) - end;
     if (end < b->zeros_at)
         aof_keep_tail(aof_of(b), file->name, b->fd, end);
-    if (!aof_truncate(aof_of(b), file->name, end)) {
+    if (!aof_frame_end(aof_of(b), file->name, &b->frames, b->from, end) ||
+        !aof_truncate(aof_of(b), file->name, end)) {
         snprintf(text, sizeof(text), "It cannot be truncated: %s", strerror(errno));
         return truncation_refuse(b, file, text);
     }
@@ -281,11 +302,45 @@ static bool cut_off(struct boot_aof *b, const struct aof_file *file)
     return true;
 }
 
+static void damage_report(struct boot_aof *b, const struct aof_file *file)
+{
+    char place[96], why[512];
+    uint64_t first = b->from + b->frames.frame.offset, end = b->from + b->frames.offset;
+    snprintf(place, sizeof(place), "wrong checksum between the offsets %llu and %llu",
+             (unsigned long long)first, (unsigned long long)end);
+    if (repair_begin(b, file->name, place))
+        return;
+    snprintf(why, sizeof(why),
+             "%s. Promote a replica and move this node's files away, or restore a backup. To "
+             "discard all later writes, truncate a copy of the file to %llu bytes. If you have "
+             "edited the file, also delete its first line, which turns its checksums off",
+             place, (unsigned long long)first);
+    fail(b, file->name, why);
+}
+
+/* The file ends after a whole command. It may still be shorter than its last header says. */
+static bool frame_finish(struct boot_aof *b, const struct aof_file *file)
+{
+    char text[160];
+    if (b->frames.state != AOF_READER_BODY)
+        return true;
+    if (!aof_is_empty(aof_of(b), b->next))
+        return truncation_refuse(b, file, "It is not the last file of the AOF: restore a backup");
+    if (aof_frame_end(aof_of(b), file->name, &b->frames, b->from, b->size))
+        return true;
+    snprintf(text, sizeof(text), "Its last checksum cannot be written: %s", strerror(errno));
+    return truncation_refuse(b, file, text);
+}
+
 /* Returns false, after reporting the failure, unless all complete commands were applied. */
 static bool file_finish(struct boot_aof *b, const struct aof_file *file)
 {
+    if (b->error == 0 && !b->link.finished)
+        aof_frame_read_on(&b->frames, b->fd, b->from, b->zeros_at);
     if (b->error != 0)
         fail_at(b, file, strerror(b->error), REMEDY_UNREADABLE);
+    else if (b->frames.state == AOF_READER_DAMAGED)
+        damage_report(b, file);
     else if (!b->link.finished)
         fail_at(b, file, b->link.why,
                 "If the file is damaged, restore a backup, or run redis-check-aof --fix on a copy, "
@@ -293,7 +348,7 @@ static bool file_finish(struct boot_aof *b, const struct aof_file *file)
                 "wrote it, with aof-use-rdb-preamble yes. To skip commands that fail, start "
                 "once with replica-read-only no");
     else
-        return b->from + b->link.applied == b->size || cut_off(b, file);
+        return b->from + b->link.applied == b->size ? frame_finish(b, file) : cut_off(b, file);
     return false;
 }
 
@@ -306,6 +361,7 @@ static void on_released(struct mail *mail, void *control)
     if (applied) {
         b->from = 0;
         b->applied += b->link.applied;
+        b->header_bytes += b->frames.header_bytes;
         copy_cursor_advance(&b->cursor, b->link.applied);
         file_next(b);
     }
@@ -347,6 +403,7 @@ static bool file_open(struct boot_aof *b, const struct aof_file *file)
     b->error = good ? 0 : errno;
     b->size = good ? (size_t)stat.st_size : 0;
     b->read_at = b->from;
+    b->frames = (struct aof_reader){0};
     b->zeros_at = zeros_find(b);
     (void)posix_fadvise(b->fd, 0, 0, POSIX_FADV_SEQUENTIAL);
     return true;
@@ -420,6 +477,9 @@ static void on_base(void *arg, const struct rdb_load_info *info)
 static void on_no_base(void *arg)
 {
     struct boot_aof *b = arg;
+    const char *name = b->base.base_name;
+    if (name && aof_base_is_damaged(aof_of(b), name) && repair_begin(b, name, "wrong checksum"))
+        return;
     if (b->imports)
         aof_import_undo(aof_of(b));
     b->ended = true;
@@ -467,6 +527,17 @@ static bool files_begin(struct boot_aof *b)
     return !b->ended;
 }
 
+/* An RDB file of other origin stays unknown, so that the next save keeps it. */
+static void rdb_cover(const struct boot_aof *b)
+{
+    struct aof *a = aof_of(b);
+    uint64_t fingerprint =
+        b->rdb_is_foreign ? AOF_FINGERPRINT_UNKNOWN : aof_rdb_fingerprint(AT_FDCWD, a->saved);
+    atomic_store_explicit(&a->rdb_fingerprint, fingerprint, memory_order_relaxed);
+    if (!b->rdb_is_foreign)
+        aof_covers_note(a, fingerprint);
+}
+
 enum boot_load_begun boot_aof_begin(struct boot_aof *b)
 {
     char error[AOF_ERROR_SIZE] = "out of memory";
@@ -478,7 +549,7 @@ enum boot_load_begun boot_aof_begin(struct boot_aof *b)
         return BOOT_LOAD_FAILED;
     }
     b->imports = had_single_file && access(config_get()->appendfilename, F_OK) != 0;
-    aof_warn_newer_rdb(node->persistence->aof);
+    rdb_cover(b);
     if (aof_is_empty(node->persistence->aof, 0)) {
         b->ended = true;
         aof_unlisted_clear(aof_of(b));
@@ -512,7 +583,8 @@ void boot_aof_again(struct boot_aof *b)
  * not send: a SELECT at the start of each, and at worst a timestamp before each PING. */
 uint64_t boot_aof_offset_least(const struct boot_aof *b)
 {
-    uint64_t offset = b->base_offset + b->applied / 5 * 2;
+    uint64_t bytes = b->applied > b->header_bytes ? b->applied - b->header_bytes : 0;
+    uint64_t offset = b->base_offset + bytes / 5 * 2;
     return offset > 0 ? offset : 1;
 }
 

@@ -5,9 +5,11 @@
  *
  * A crash can leave an incomplete last command or transaction, and a power cut can leave zeros in
  * place of unsynced data (aof_tail.h). Both are truncated from the file, unless aof-load-truncated
- * is no. Any other error makes the node exit and leaves the files unchanged. Control thread. */
+ * is no. Any other error makes the node exit. It leaves the files unchanged, unless a checksum is
+ * wrong and another node has the data: they are then moved aside. Control thread. */
 #pragma once
 #include "aof.h"
+#include "aof_frame.h"
 #include "boot_load.h"
 #include "primary_link.h"
 #include "stream.h"
@@ -18,7 +20,9 @@ struct boot_aof {
     /* Callbacks as in struct boot_load. */
     void (*loaded)(void *arg, const struct rdb_load_info *info);
     void (*failed)(void *arg);
+    bool (*has_other_copy)(void *arg); /* from which a start without files would get the data */
     void *arg;
+    bool rdb_is_foreign; /* AOF_UNREAD_OLDER_RDB */
     /* Private to boot_aof.c. */
     bool again;
     bool imports;    /* this start has copied a single-file AOF into the directory */
@@ -31,6 +35,8 @@ struct boot_aof {
     int fd;
     size_t size;
     uint64_t read_at, zeros_at; /* file offsets of the next read and of the trailing zeros */
+    struct aof_reader frames;
+    uint64_t header_bytes; /* of the frames of the files that have been applied */
 
     int error;     /* errno of a failed read; 0: none */
     size_t next;   /* index into the manifest's files */

@@ -17,11 +17,12 @@
 
 #define POLL_US 2000
 #define LABEL_SIZE 64
-#define ERROR_SIZE (AOF_ERROR_SIZE + RDB_LOAD_ERROR_SIZE)
 
-static bool failed(char error[ERROR_SIZE], const char *what)
+static_assert(BOOT_ERROR_SIZE >= AOF_ERROR_SIZE + RDB_LOAD_ERROR_SIZE);
+
+static bool failed(char error[BOOT_ERROR_SIZE], const char *what)
 {
-    snprintf(error, ERROR_SIZE, "%.200s: %s", what, strerror(errno));
+    snprintf(error, BOOT_ERROR_SIZE, "%.200s: %s", what, strerror(errno));
     return false;
 }
 
@@ -42,7 +43,7 @@ static void check_wait(struct mailbox *mailbox, const bool *checked, boot_busy_f
 }
 
 /* Reads the whole file without storing its keys. */
-static bool is_loadable(int fd, uint64_t size, boot_busy_fn busy, char error[ERROR_SIZE])
+static bool is_loadable(int fd, uint64_t size, boot_busy_fn busy, char error[BOOT_ERROR_SIZE])
 {
     struct mailbox mailbox;
     bool checked = false;
@@ -60,26 +61,24 @@ static bool is_loadable(int fd, uint64_t size, boot_busy_fn busy, char error[ERR
         wrong = boot_load_fault(fd, load_result(load));
     }
     if (wrong != NULL)
-        snprintf(error, ERROR_SIZE, "%s", wrong);
+        snprintf(error, BOOT_ERROR_SIZE, "%s", wrong);
     if (load != NULL)
         load_free(load);
     mailbox_fini(&mailbox);
     return wrong == NULL;
 }
 
-/* Derives the label from the backup's ctime, so that every attempt uses the same names. */
-static void label_make(const struct stat *backup, char label[LABEL_SIZE])
+static void label_make(const char *cause, struct timespec at, char label[LABEL_SIZE])
 {
     struct tm utc;
     char time[32] = "";
-    if (gmtime_r(&backup->st_ctim.tv_sec, &utc) != NULL)
+    if (gmtime_r(&at.tv_sec, &utc) != NULL)
         strftime(time, sizeof(time), "%Y%m%dT%H%M%S", &utc);
-    snprintf(label, LABEL_SIZE, "before-restore-%s.%03u", time,
-             (unsigned)(backup->st_ctim.tv_nsec / 1000000));
+    snprintf(label, LABEL_SIZE, "%s-%s.%03u", cause, time, (unsigned)(at.tv_nsec / 1000000));
 }
 
 [[nodiscard]] static bool file_set_aside(const char *name, const char *label,
-                                         char error[ERROR_SIZE])
+                                         char error[BOOT_ERROR_SIZE])
 {
     char aside[PATH_MAX];
     snprintf(aside, sizeof(aside), "%s.%s", name, label);
@@ -90,7 +89,7 @@ static void label_make(const struct stat *backup, char label[LABEL_SIZE])
 }
 
 [[nodiscard]] static bool restore(const struct config *config, const char *name, int fd,
-                                  boot_busy_fn busy, char error[ERROR_SIZE])
+                                  boot_busy_fn busy, char error[BOOT_ERROR_SIZE])
 {
     char label[LABEL_SIZE];
     struct stat backup;
@@ -100,7 +99,7 @@ static void label_make(const struct stat *backup, char label[LABEL_SIZE])
         return false;
     if (fsync(fd) != 0)
         return failed(error, "cannot sync the file");
-    label_make(&backup, label);
+    label_make("before-restore", backup.st_ctim, label); /* each attempt uses the same names */
     if (!aof_set_aside(config, label, error) ||
         !file_set_aside(config->appendfilename, label, error) || /* Redis before 7.0 */
         !file_set_aside(config->db_filename, label, error))
@@ -112,7 +111,7 @@ static void label_make(const struct stat *backup, char label[LABEL_SIZE])
 
 enum boot_restored boot_restore(const struct config *config, boot_busy_fn busy)
 {
-    char name[PATH_MAX], error[ERROR_SIZE];
+    char name[PATH_MAX], error[BOOT_ERROR_SIZE];
     snprintf(name, sizeof(name), "%s.restore", config->db_filename);
     int fd = open(name, O_RDONLY | O_CLOEXEC);
     if (fd < 0 && (errno == ENOENT || errno == ENAMETOOLONG))
@@ -128,4 +127,18 @@ enum boot_restored boot_restore(const struct config *config, boot_busy_fn busy)
                     "remove the file, and start again. Exiting.",
                     name, error);
     return restored ? BOOT_RESTORED : BOOT_RESTORE_FAILED;
+}
+
+/* The RDB file goes first, so that no crash leaves it as the only data. */
+bool boot_discard_damaged(const struct config *config, char error[BOOT_ERROR_SIZE])
+{
+    char label[LABEL_SIZE];
+    struct timespec now;
+    clock_gettime(CLOCK_REALTIME, &now);
+    label_make("damaged", now, label);
+    if (!file_set_aside(config->db_filename, label, error))
+        return false;
+    if (!dir_sync_of(config->db_filename))
+        return failed(error, "cannot sync dir");
+    return aof_set_aside(config, label, error);
 }

@@ -10,6 +10,7 @@
 #include <unistd.h>
 #include "aof_commit.h"
 #include "aof_files.h"
+#include "aof_frame.h"
 #include "aof_move.h"
 #include "aof_payload.h"
 #include "aof_repair.h"
@@ -120,19 +121,27 @@ static void preallocate(struct aof *a)
     a->allocated_size = a->fd_size + ALLOCATE_BYTES;
 }
 
-/* Calls writev() for the parts, without the first `skip` bytes of the first one. */
-static ssize_t parts_write(int fd, const struct slice *parts, unsigned count, size_t skip)
+/* Calls writev() for the header and the parts, without their first `skip` bytes. */
+static ssize_t parts_write(int fd, struct slice header, const struct slice *parts, unsigned count,
+                           size_t skip)
 {
-    struct iovec vectors[WRITE_PARTS];
-    vectors[0] = (struct iovec){(void *)(uintptr_t)(parts[0].data + skip), parts[0].len - skip};
-    for (unsigned i = 1; i < count; i++)
-        vectors[i] = (struct iovec){(void *)(uintptr_t)parts[i].data, parts[i].len};
-    return writev(fd, vectors, (int)count);
+    struct iovec vectors[1 + WRITE_PARTS];
+    unsigned used = 0;
+    for (unsigned i = 0; i <= count; i++) {
+        const struct slice part = i == 0 ? header : parts[i - 1];
+        size_t skipped = skip < part.len ? skip : part.len;
+        skip -= skipped;
+        if (skipped < part.len)
+            vectors[used++] =
+                (struct iovec){(void *)(uintptr_t)(part.data + skipped), part.len - skipped};
+    }
+    return writev(fd, vectors, (int)used);
 }
 
 /* Returns the number of parts that it has appended: all, unless aof_error() ends the retries. The
- * file then ends after a whole part. */
-[[nodiscard]] static unsigned parts_append(struct aof *a, const struct slice *parts, unsigned count)
+ * file then ends after a whole part. The header, which may be empty, belongs to the first one. */
+[[nodiscard]] static unsigned parts_append(struct aof *a, struct slice header,
+                                           const struct slice *parts, unsigned count)
 {
     if (aof_is_lost(a))
         return 0;
@@ -143,15 +152,18 @@ static ssize_t parts_write(int fd, const struct slice *parts, unsigned count, si
     unsigned whole = 0;
     size_t done = 0; /* bytes in the file after the whole parts */
     for (;;) {
-        for (; whole < count && done >= parts[whole].len; whole++) {
+        for (; whole < count && done >= header.len + parts[whole].len; whole++) {
+            size_t len = header.len + parts[whole].len;
             aof_error_clear(a);
-            done -= parts[whole].len;
-            a->fd_size += parts[whole].len;
-            atomic_fetch_add_explicit(&a->size, parts[whole].len, memory_order_relaxed);
+            aof_unsynced_text(a, header);
+            header.len = 0;
+            done -= len;
+            a->fd_size += len;
+            atomic_fetch_add_explicit(&a->size, len, memory_order_relaxed);
         }
         if (whole == count)
             return whole;
-        ssize_t more = parts_write(a->fd, parts + whole, count - whole, done);
+        ssize_t more = parts_write(a->fd, header, parts + whole, count - whole, done);
         if (more < 0 && errno == EINTR)
             continue;
         if (more > 0) {
@@ -164,9 +176,15 @@ static ssize_t parts_write(int fd, const struct slice *parts, unsigned count, si
     }
 }
 
-bool aof_append(struct aof *a, struct slice part)
+bool aof_append_text(struct aof *a, struct slice text)
 {
-    return parts_append(a, &part, 1) == 1;
+    char header[AOF_FRAME_HEADER_SIZE];
+    const struct aof_frame frame = {
+        .offset = a->fd_size, .len = text.len, .crc = aof_frame_crc(0, text)};
+    if (a->frame_left > 0 || parts_append(a, aof_frame_print(frame, 0, header), &text, 1) == 0)
+        return false;
+    aof_unsynced_text(a, text);
+    return true;
 }
 
 /* Returns the reader's next contiguous bytes: at most max, and none beyond a cut or a note. */
@@ -185,12 +203,47 @@ static struct slice part_peek(struct aof *a, struct chain_reader *log, uint64_t 
     return part;
 }
 
-/* Appends at most max bytes of the log, usually with one system call. Returns false if there were
- * none, or if they could not all be written. */
-static bool log_append(struct aof *a, uint64_t max)
+/* Returns the next frame, with at most max bytes. It is empty if the log has no whole command yet.
+ * max is UINT64_MAX, or ends at a boundary of the log. */
+static struct aof_frame frame_measure(struct aof *a, uint64_t max)
 {
-    struct slice parts[WRITE_PARTS];
+    struct aof_frame frame = {.offset = a->fd_size};
     struct chain_reader ahead;
+    struct slice note;
+    uint64_t boundary = aof_boundary(a), start = a->log.offset;
+    if (boundary <= start)
+        return frame;
+    max = boundary - start < max ? boundary - start : max;
+    chain_reader_copy(&ahead, &a->log);
+    for (struct slice part; (part = part_peek(a, &ahead, max - frame.len)).len > 0;) {
+        frame.crc = aof_frame_crc(frame.crc, part);
+        frame.len += part.len;
+        chain_reader_skip(&ahead, part.len);
+    }
+    chain_reader_close(&ahead);
+    /* The log publishes a boundary a moment before the bytes up to it. */
+    uint64_t end = start + frame.len;
+    if (frame.len < max && boundary != UINT64_MAX && end != aof_note_next(a, &note) &&
+        end != atomic_load_explicit(&a->cut_at, memory_order_acquire))
+        frame.len = 0;
+    return frame;
+}
+
+/* Appends at most max bytes of the log, usually with one system call. They belong to the open
+ * frame, or else begin one of at most frame_max bytes. Returns false if there were none, or if they
+ * could not all be written. */
+static bool log_append(struct aof *a, uint64_t max, uint64_t frame_max)
+{
+    char text[AOF_FRAME_HEADER_SIZE];
+    struct slice parts[WRITE_PARTS], header = {0};
+    struct chain_reader ahead;
+    uint64_t frame_left = a->frame_left;
+    if (frame_left == 0) {
+        const struct aof_frame frame = frame_measure(a, frame_max);
+        header = aof_frame_print(frame, 0, text);
+        frame_left = frame.len;
+    }
+    max = frame_left < max ? frame_left : max;
     unsigned count = 0;
     chain_reader_copy(&ahead, &a->log);
     for (; count < WRITE_PARTS && (parts[count] = part_peek(a, &ahead, max)).len > 0; count++) {
@@ -198,10 +251,11 @@ static bool log_append(struct aof *a, uint64_t max)
         max -= parts[count].len;
     }
     chain_reader_close(&ahead); /* a->log keeps all later blocks alive */
-    unsigned whole = count > 0 ? parts_append(a, parts, count) : 0;
+    unsigned whole = count > 0 ? parts_append(a, header, parts, count) : 0;
     for (unsigned i = 0; i < whole; i++) {
         (void)chain_reader_peek(&a->log); /* enters the part's block */
         aof_unsynced_log(a, parts[i].len);
+        a->frame_left = frame_left -= parts[i].len;
     }
     return count > 0 && whole == count;
 }
@@ -215,6 +269,26 @@ bool aof_select_write(struct aof *a)
     return !a->select_due;
 }
 
+/* Appends the text that is due, and at most max bytes of the log. Returns false if nothing more can
+ * be appended now. */
+static bool copy_step(struct aof *a, uint64_t max)
+{
+    if (a->frame_left > 0)
+        return log_append(a, max, 0);
+    struct slice part = part_peek(a, &a->log, max), note;
+    if (aof_note_next(a, &note) == a->log.offset) {
+        if (!aof_append_text(a, note))
+            return false;
+        aof_note_done(a);
+        return true;
+    }
+    uint64_t labelled = aof_label_limit(a);
+    if (part.len == 0)
+        return false; /* what follows is for the next file */
+    uint64_t stamped = aof_timestamp_limit(a);
+    return log_append(a, max, labelled < stamped ? labelled : stamped);
+}
+
 uint64_t aof_copy(struct aof *a, uint64_t max)
 {
     uint64_t left = max;
@@ -223,19 +297,8 @@ uint64_t aof_copy(struct aof *a, uint64_t max)
     if (!aof_select_write(a))
         return 0;
     for (bool more = true; more && left > 0;) {
-        struct slice part = part_peek(a, &a->log, left), note;
-        if (aof_note_next(a, &note) == a->log.offset) {
-            if (!aof_append_text(a, note))
-                break;
-            aof_note_done(a);
-            continue;
-        }
-        uint64_t labelled = aof_label_limit(a);
-        if (part.len == 0)
-            break; /* what follows is for the next file */
-        uint64_t stamped = aof_timestamp_limit(a), start = a->log.offset;
-        uint64_t limit = labelled < stamped ? labelled : stamped;
-        more = log_append(a, left < limit ? left : limit);
+        uint64_t start = a->log.offset;
+        more = copy_step(a, left);
         left -= a->log.offset - start;
     }
     atomic_store_explicit(&a->written, a->log.offset, memory_order_release);
@@ -274,6 +337,12 @@ static void unheld_sync(struct aof *a)
         (void)atomic_compare_exchange_strong(&a->unheld.below, &below, 0);
 }
 
+/* The beginning of a large command cannot be written before the log has its end. */
+static bool has_bytes_to_write(struct aof *a)
+{
+    return a->log.block && chain_reader_peek(&a->log).len > 0 && aof_boundary(a) > a->log.offset;
+}
+
 static void thread_sleep(struct aof *a)
 {
     struct pollfd woken = {.fd = a->orders.event_fd, .events = POLLIN};
@@ -282,8 +351,7 @@ static void thread_sleep(struct aof *a)
         return;
     uint64_t now_us = clock_now_us(), due_us = aof_sync_due_us(a);
     uint64_t us = due_us - now_us < SLEEP_US ? due_us - now_us : SLEEP_US;
-    if (now_us < due_us && !has_to_stop(a) && !aof_watch_is_pending(a) &&
-        (!a->log.block || chain_reader_peek(&a->log).len == 0))
+    if (now_us < due_us && !has_to_stop(a) && !aof_watch_is_pending(a) && !has_bytes_to_write(a))
         (void)ppoll(&woken, 1, &(struct timespec){.tv_nsec = (long)us * 1000}, NULL);
     mailbox_sleep_end(&a->orders);
 }
@@ -319,6 +387,9 @@ static void *thread_main(void *arg)
     aof_sync_now(a);
     aof_syncers_stop(&a->syncers);
     aof_resume_write(a);
+    if (!aof_is_on(a) && a->folder_fd >= 0 && !aof_is_lost(a) &&
+        atomic_load_explicit(&a->unwanted, memory_order_relaxed))
+        aof_covers_note(a, 0);
     if (a->log.block)
         chain_reader_close(&a->log);
     aof_files_close(a);

@@ -116,6 +116,7 @@ struct aof {
     uint64_t fd_seq;         /* its sequence number */
     uint64_t fd_size;        /* whole bytes of the log in it */
     struct chain_reader log; /* the next byte to write */
+    uint64_t frame_left;     /* bytes of the log that the file's last header covers, but it lacks */
     uint64_t rewrite_seq;    /* the increment that follows the base under way */
     uint64_t cut_history;    /* aof_history() of that base */
     bool disjoint;           /* the files do not go on with each other until there is a new base */
@@ -176,6 +177,9 @@ struct aof {
     _Atomic(uint64_t) began_us;           /* the last rewrite */
     _Atomic(int64_t) took_s;              /* the same; -1: there was none */
     struct aof_detached detached;
+    /* Of dbfilename as this process has loaded or saved it; 0: unknown. w: the control thread at
+     * the start, then the thread of each save; relaxed */
+    _Atomic(uint64_t) rdb_fingerprint;
     _Atomic(uint64_t) breaks; /* aof_break(), and lost files; w: in a barrier, or the thread */
     _Atomic(uint64_t) spoilt; /* 1 + repl_log_restarts() at the last aof_spoil(); 0: none */
     _Atomic(struct aof_payload *) payload; /* aof_payload.h; NULL: none is offered */
@@ -199,11 +203,6 @@ static inline bool aof_is_on(const struct aof *a)
 const char *aof_refusal(const struct node *node, bool script);
 
 /* ---- control thread, at the start, and when the data set is loaded anew ---- */
-/* Says in the log which append-only files in dir the configuration leaves aside. */
-void aof_warn_unread(const struct config *config);
-/* After aof_open(): logs a warning if dbfilename was changed after the AOF's last change, other
- * than by this node's own save. */
-void aof_warn_newer_rdb(const struct aof *a);
 /* Before aof_open(): moves the AOF's files, if there are any, into the subdirectory `label` of
  * appenddirname. Returns false, with the reason in error, if that fails or a node uses them. */
 [[nodiscard]] bool aof_set_aside(const struct config *config, const char *label,

@@ -1,4 +1,5 @@
 #include "aof_detached.h"
+#include <fcntl.h>
 #include "aof_files.h"
 #include "config.h"
 #include "log.h"
@@ -20,7 +21,7 @@ static uint64_t saves_count(const struct node *node)
 static int files_open(void *arg, char name[AOF_NAME_SIZE], char error[AOF_ERROR_SIZE])
 {
     struct aof *a = ((struct worker *)arg)->node->persistence->aof;
-    a->detached.fingerprint = aof_rdb_fingerprint(a);
+    a->detached.fingerprint = aof_rdb_fingerprint(AT_FDCWD, a->saved);
     if (!aof_files_open(a, AOF_TO_DETACH, error))
         return -1;
     aof_base_name(a, name);

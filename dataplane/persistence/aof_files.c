@@ -434,28 +434,6 @@ bool aof_set_aside(const struct config *config, const char *label, char error[AO
 
 /* ---- a detached AOF ---- */
 
-/* The header contains the time of the save, and the trailer the checksum. */
-uint64_t aof_rdb_fingerprint(const struct aof *a)
-{
-    enum { PART_BYTES = 4096 };
-    uint8_t ends[2][PART_BYTES] = {0};
-    struct stat stat;
-    int fd = open(a->saved, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
-    if (fd < 0)
-        return AOF_FINGERPRINT_UNKNOWN;
-    bool good = fstat(fd, &stat) == 0 && pread(fd, ends[0], PART_BYTES, 0) >= 0 &&
-                (stat.st_size <= PART_BYTES ||
-                 pread(fd, ends[1], PART_BYTES, stat.st_size - PART_BYTES) >= 0);
-    close(fd);
-    if (!good)
-        return AOF_FINGERPRINT_UNKNOWN;
-    /* In reverse, because the CRC of a short file that ends in its own CRC is a constant. */
-    uint64_t crc = (uint64_t)stat.st_size;
-    for (size_t at = sizeof(ends); at > 0; at--)
-        crc = rdb_crc(crc, (const uint8_t *)ends + at - 1, 1);
-    return crc > AOF_FINGERPRINT_UNKNOWN ? crc : AOF_FINGERPRINT_UNKNOWN + 1;
-}
-
 [[nodiscard]] static bool link_into(const struct aof *a, const char *label, const char *name)
 {
     char to[2 * MANIFEST_NAME_SIZE];
@@ -510,7 +488,7 @@ static bool detached_is_current(const struct aof *a, char error[AOF_ERROR_SIZE])
 {
     if (!aof_manifest_is_detached(&a->manifest) || (access(a->saved, F_OK) != 0 && errno == ENOENT))
         return true;
-    uint64_t fingerprint = aof_rdb_fingerprint(a);
+    uint64_t fingerprint = aof_rdb_fingerprint(AT_FDCWD, a->saved);
     if (fingerprint == a->manifest.detached && fingerprint != AOF_FINGERPRINT_UNKNOWN)
         return true;
     snprintf(error, AOF_ERROR_SIZE,
@@ -521,6 +499,13 @@ static bool detached_is_current(const struct aof *a, char error[AOF_ERROR_SIZE])
 }
 
 /* ---- opening ---- */
+
+void aof_covers_note(const struct aof *a, uint64_t fingerprint)
+{
+    char name[AOF_SUFFIXED_SIZE];
+    aof_covers_write(a->folder_fd, aof_name_with(a, AOF_COVERS_SUFFIX, name),
+                     (struct aof_covers){{fingerprint, fingerprint}});
+}
 
 static bool directory_open(struct aof *a, const char *path, bool creates,
                            char error[AOF_ERROR_SIZE])
@@ -628,6 +613,8 @@ bool aof_files_open(struct aof *a, enum aof_purpose purpose, char error[AOF_ERRO
     if (named && a->manifest.count > 0)
         aof_moved_forget(a);
     a->in_doubt = !aof_repair(a) || !named;
+    if (purpose == AOF_TO_ENABLE) /* dbfilename is newer until there is a base */
+        aof_covers_note(a, AOF_FINGERPRINT_UNKNOWN);
     aof_sizes_read(a);
     atomic_store_explicit(&a->opened, true, memory_order_release);
     return true;
@@ -650,6 +637,7 @@ static bool incr_open(struct aof *a, const struct aof_file *file, int flags)
         close(a->fd);
     a->fd = fd;
     a->fd_seq = file->seq;
+    a->frame_left = 0;
     a->fd_size = a->synced_size = a->allocated_size = (uint64_t)stat.st_size;
     return true;
 }

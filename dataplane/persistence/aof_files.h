@@ -2,6 +2,7 @@
  * thread's. Errors: false, with errno. */
 #pragma once
 #include "aof.h"
+#include "aof_covers.h"
 
 #define AOF_TEMPORARY_MANIFEST "temp-%s.manifest" /* with appendfilename */
 
@@ -43,6 +44,8 @@ bool aof_incr_last(struct aof *a);
 /* Links the manifest and its files into a new subdirectory. Returns false, with the reason in
  * error, on failure. */
 [[nodiscard]] bool aof_files_keep(const struct aof *a, char error[AOF_ERROR_SIZE]);
+/* Records that the open AOF covers this RDB file, or with 0 that it has been turned off. */
+void aof_covers_note(const struct aof *a, uint64_t fingerprint);
 /* Bytes in all files of the manifest, and in the base. */
 void aof_sizes_read(struct aof *a);
 
@@ -51,9 +54,6 @@ void aof_sizes_read(struct aof *a);
 [[nodiscard]] bool aof_lock_mark(const struct aof *a);
 
 /* ---- for aof_detached.h ---- */
-#define AOF_FINGERPRINT_UNKNOWN 1 /* the file is missing or unreadable; matches no file */
-/* Returns a non-zero value that identifies the contents of dbfilename, also in a copy of it. */
-uint64_t aof_rdb_fingerprint(const struct aof *a);
 /* Makes the new base, aof_base_name(), the only file of the manifest. If the replaced files have
  * recorded writes, they are kept in a subdirectory. Returns false, with the reason in error, if the
  * old manifest may still apply. */

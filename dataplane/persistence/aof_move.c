@@ -143,6 +143,11 @@ bool aof_dir_prepare(struct aof *a, const struct config *config)
 {
     char folder[PATH_MAX], path[PATH_MAX];
     struct aof to = {.folder_fd = -1};
+    /* The AOF thread records this too, but a restart can come before it has stopped. */
+    if (!config->appendonly &&
+        snprintf(path, sizeof(path), "%s/%s/%s." AOF_COVERS_SUFFIX, config->dir,
+                 config->appenddirname, config->appendfilename) < PATH_MAX)
+        aof_covers_write(AT_FDCWD, path, (struct aof_covers){});
     if (!aof_is_on(a) || !atomic_load_explicit(&a->opened, memory_order_acquire))
         return true;
     aof_names_set(&to, config);

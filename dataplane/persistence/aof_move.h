@@ -18,7 +18,8 @@
 /* Stores <appendfilename>.<suffix> in name, and returns it. */
 const char *aof_name_with(const struct aof *a, const char *suffix, char name[AOF_SUFFIXED_SIZE]);
 /* Before CONFIG REWRITE, on any thread: makes dir refer to the AOF if that is elsewhere, and
- * schedules the move. Returns false, with errno, on failure; EEXIST if dir has another AOF. */
+ * schedules the move. With appendonly no, it marks the AOF as turned off. Returns false, with
+ * errno, on failure; EEXIST if dir has another AOF. */
 [[nodiscard]] bool aof_dir_prepare(struct aof *a, const struct config *config);
 /* After CONFIG SET, on any thread, without blocking: requests aof_dir_follow(). */
 void aof_dir_check(struct aof *a);

@@ -39,13 +39,10 @@ void aof_unsynced_log(struct aof *a, size_t len)
         chain_reader_skip(&a->log, len);
 }
 
-bool aof_append_text(struct aof *a, struct slice text)
+void aof_unsynced_text(struct aof *a, struct slice text)
 {
-    if (!aof_append(a, text))
-        return false;
-    if (is_kept(a))
+    if (text.len > 0 && is_kept(a))
         outbuf_append(&a->tail, text.data, text.len);
-    return true;
 }
 
 [[nodiscard]] static bool write_again(struct aof *a)

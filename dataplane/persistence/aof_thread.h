@@ -12,9 +12,9 @@ bool aof_error(struct aof *a, const char *what);
 /* The same for a cause that is no errno. */
 bool aof_trouble(struct aof *a, const char *what, const char *why);
 void aof_error_clear(struct aof *a);
-/* Appends to the last incremental file, retrying on errors. Returns false, after truncating a
- * partial write, if aof_error() ends the retries. */
-[[nodiscard]] bool aof_append(struct aof *a, struct slice part);
+/* Appends a frame of text that is not in the replication log, retrying on errors. Returns false,
+ * after truncating a partial write, if aof_error() ends the retries. */
+[[nodiscard]] bool aof_append_text(struct aof *a, struct slice text);
 /* Each file is loaded by itself, from database 0 on, so it starts with a SELECT. Appends that if it
  * is still due. Returns false if it remains due, and no command may be appended. */
 [[nodiscard]] bool aof_select_write(struct aof *a);
@@ -25,8 +25,8 @@ uint64_t aof_copy(struct aof *a, uint64_t max);
 /* ---- aof_sync.c ---- */
 /* Consumes len bytes of the log that have just been appended to the file. */
 void aof_unsynced_log(struct aof *a, size_t len);
-/* Appends text that is not in the replication log. */
-[[nodiscard]] bool aof_append_text(struct aof *a, struct slice text);
+/* The same for text that is not in the replication log. */
+void aof_unsynced_text(struct aof *a, struct slice text);
 /* Syncs all appended data. A failure exits the process, except that a full disk is waited for
  * until the sync succeeds or the AOF is turned off, unless appendfsync is no. */
 void aof_sync_now(struct aof *a);

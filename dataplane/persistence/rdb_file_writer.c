@@ -10,6 +10,8 @@
 #include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
+#include "aof.h"
+#include "aof_covers.h"
 #include "beside.h"
 #include "check.h"
 #include "config.h"
@@ -43,7 +45,8 @@ struct rdb_writer_thread {
     int place_fd, folder_fd, fd;
     uint64_t unsynced;
     char name[RDB_WRITER_NAME_SIZE], temporary[64];
-    char manifest[2 * 256 + 16]; /* of the AOF, if dbfilename is saved with appendonly yes */
+    struct aof *aof;                  /* NULL unless dbfilename is saved */
+    char aof_name[2 * AOF_NAME_SIZE]; /* DIRECTORY/NAME, if the AOF covers that file; else empty */
     char error[RDB_WRITER_ERROR_SIZE];
 };
 
@@ -143,20 +146,48 @@ static void file_write(struct rdb_writer_thread *t, struct slice text)
     }
 }
 
+static const char *aof_path(const struct rdb_writer_thread *t, const char *suffix,
+                            char path[PATH_MAX])
+{
+    snprintf(path, PATH_MAX, "%s.%s", t->aof_name, suffix);
+    return path;
+}
+
+/* A file that this node has not written may be a backup that the operator expects it to load. */
+static void covers_extend(struct rdb_writer_thread *t, uint64_t fingerprint)
+{
+    char path[PATH_MAX];
+    uint64_t known = atomic_load_explicit(&t->aof->rdb_fingerprint, memory_order_relaxed);
+    uint64_t found = aof_rdb_fingerprint(t->folder_fd, t->name);
+    if (known != 0 && found != known && found != AOF_FINGERPRINT_UNKNOWN &&
+        !foreign_file_keep(t->folder_fd, t->name))
+        fail(t, "can't set aside the file that has its name");
+    else
+        aof_covers_write(t->folder_fd, aof_path(t, AOF_COVERS_SUFFIX, path),
+                         (struct aof_covers){{fingerprint, found}});
+}
+
 static void file_finish(struct rdb_writer_thread *t)
 {
+    char path[PATH_MAX];
     if (!t->error[0] && fsync(t->fd) != 0)
         fail(t, "can't sync the temporary file");
     if (!t->error[0] && t->ops && !foreign_file_keep(t->folder_fd, t->name))
         fail(t, "can't set aside the file that has its name");
     cancellation_check(t, true);
+    uint64_t fingerprint =
+        t->aof && !t->error[0] ? aof_rdb_fingerprint(t->folder_fd, t->temporary) : 0;
+    if (!t->error[0] && t->aof_name[0])
+        covers_extend(t, fingerprint);
     if (!t->error[0] && renameat(t->folder_fd, t->temporary, t->folder_fd, t->name) != 0)
         fail(t, "can't rename the temporary file");
+    if (!t->error[0] && t->aof)
+        atomic_store_explicit(&t->aof->rdb_fingerprint, fingerprint, memory_order_relaxed);
     if (!t->error[0] && !dir_sync(t->folder_fd))
         fail(t, "can't sync the directory");
-    /* So the next start does not take this file for a backup: aof_warn_newer_rdb(). */
-    if (!t->error[0] && t->manifest[0])
-        (void)utimensat(t->folder_fd, t->manifest, NULL, 0);
+    /* Without the record of aof_covers.h, the next start compares the times. */
+    if (!t->error[0] && t->aof_name[0])
+        (void)utimensat(t->folder_fd, aof_path(t, "manifest", path), NULL, 0);
     if (t->fd >= 0)
         close(t->fd);
     if (t->error[0] && t->folder_fd >= 0)
@@ -250,8 +281,12 @@ struct rdb_writer_thread *rdb_writer_thread_new(struct worker *w, const struct r
     t->cancellation = place->cancellation;
     snprintf(t->name, sizeof(t->name), "%s", place->ops ? "" : place->name);
     rdb_temporary_name(t->temporary, getpid());
-    if (place->folder_fd == AT_FDCWD && w->config->appendonly)
-        snprintf(t->manifest, sizeof(t->manifest), "%s/%s.manifest", w->config->appenddirname,
+    if (place->folder_fd == AT_FDCWD && !place->ops && strcmp(t->name, w->config->db_filename) == 0)
+        t->aof = w->node->persistence->aof;
+    /* Until its first base is complete, an AOF that was turned on has older data. */
+    if (aof_is_on(t->aof) &&
+        atomic_load_explicit(&t->aof->whole, memory_order_relaxed) != UINT64_MAX)
+        snprintf(t->aof_name, sizeof(t->aof_name), "%s/%s", w->config->appenddirname,
                  w->config->appendfilename);
     if (stopped(t) || !thread_start(t)) {
         free(t);

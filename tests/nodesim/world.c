@@ -84,8 +84,8 @@ static void node_configure(struct server *n, struct rng *rng)
     n->directory = "";
     text_printf(&t, "enable-protected-configs yes\n");
     text_printf(&t, "save %s\n", has(rdb) && !n->is_arbiter ? "2 100" : "\"\"");
-    if (has(written))
-        text_printf(&t, "aof-write-before-reply yes\n");
+    if (!has(written))
+        text_printf(&t, "aof-write-before-reply no\n");
     static const char *const unequal_sizes[] = {"0", "64mb", "1gb"};
     n->maxmemory = has(maxmemory) ? "3mb" : "0";
     if (has(reconcile) && !has(maxmemory))

@@ -97,6 +97,7 @@ class Servers:
 
     def start_node(self, machine: Machine, port: Port, lines: list[str]) -> None:
         defaults = ["hugepages no"] if self.setup.vhost else []  # so that the result does not depend on the host's
+        defaults += ["appendfsync everysec", "aof-write-before-reply no"]
         lines = [*defaults, *self.options.directive, *port_directives(port, self.options.mtu), *lines,
                  "repl-diskless-sync-delay 0", f"appendonly {'yes' if self.setup.aof else 'no'}"]
         self.launch(machine, machine.role, port.cpus + machine.spare, lines)
