@@ -56,9 +56,11 @@ bool candidacy_may_get_vote(const struct cluster *c, const struct cluster_node *
            (voter_verdict(c, n, primary) != VERDICT_REACHES || node_has_resigned(c, primary));
 }
 
+/* A node that has died, and is still not flagged as failed, has restarted behind a cut link. */
 bool candidacy_is_electable_sibling(const struct cluster *c, const struct cluster_node *n)
 {
-    return n->primary == c->self->primary && n != c->self && n->died_us == 0 &&
+    bool is_dead = n->died_us != 0 && c->now_us - n->died_us < 2 * cluster_timeout_us(c);
+    return n->primary == c->self->primary && n != c->self && !is_dead &&
            !node_has(n, BUS_NODE_FAIL | BUS_NODE_NOFAILOVER) &&
            (!cluster_sync_on(c) || sync_is_member(c, n));
 }
