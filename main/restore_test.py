@@ -59,9 +59,11 @@ def test() -> None:
         expect("a warning about the node's own save", IGNORED in log(), False)
 
     shutil.copy2("backup", "dump.rdb")
+    expect("exit code with a backup in place of the RDB file", start("yes").wait(120), 1)
+    expect("the reason is logged", IGNORED in log(), True)
+    os.remove("dump.rdb")
     with running():
         expect("the key, from the AOF", cli("GET", "key"), "newer")
-        expect("a warning about the ignored backup", IGNORED in log(), True)
 
     with open("backup", "rb") as whole, open("dump.rdb.restore", "wb") as part:
         part.write(whole.read()[:-3])

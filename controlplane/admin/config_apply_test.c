@@ -383,6 +383,7 @@ static void expect_unfit(const char *name, const char *value, const char *want)
     struct config *config = config_new();
     config_give(config, "dir", folder.path);
     config_give(config, "cluster-enabled", "yes");
+    config_give(config, "appendonly", "no");
     if (!config_apply_test(config, err))
         fail_msg("%s", err);
     config_give(config, name, value);

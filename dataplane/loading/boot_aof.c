@@ -145,6 +145,17 @@ static const struct stream_ops file_ops = {
 
 /* ---- the end ---- */
 
+/* An RDB file of other origin stays unknown, so that the next save keeps it. */
+static void rdb_cover(const struct boot_aof *b)
+{
+    struct aof *a = aof_of(b);
+    uint64_t fingerprint =
+        b->rdb_is_foreign ? AOF_FINGERPRINT_UNKNOWN : aof_rdb_fingerprint(AT_FDCWD, a->saved);
+    atomic_store_explicit(&a->rdb_fingerprint, fingerprint, memory_order_relaxed);
+    if (!b->rdb_is_foreign)
+        aof_covers_note(a, fingerprint);
+}
+
 static void on_started(struct mail *mail, void *control)
 {
     struct boot_aof *b = container_from(mail, struct boot_aof, mail);
@@ -414,6 +425,8 @@ static void file_next(struct boot_aof *b)
 {
     if (b->next == aof_of(b)->manifest.count) {
         aof_unlisted_clear(aof_of(b));
+        if (!b->again)
+            rdb_cover(b);
         b->resume = b->again ? (struct aof_resume){0} : aof_resume_take(aof_of(b));
         b->mail.run = start_run;
         mail_post(lcore_mail(b), &b->mail);
@@ -527,17 +540,6 @@ static bool files_begin(struct boot_aof *b)
     return !b->ended;
 }
 
-/* An RDB file of other origin stays unknown, so that the next save keeps it. */
-static void rdb_cover(const struct boot_aof *b)
-{
-    struct aof *a = aof_of(b);
-    uint64_t fingerprint =
-        b->rdb_is_foreign ? AOF_FINGERPRINT_UNKNOWN : aof_rdb_fingerprint(AT_FDCWD, a->saved);
-    atomic_store_explicit(&a->rdb_fingerprint, fingerprint, memory_order_relaxed);
-    if (!b->rdb_is_foreign)
-        aof_covers_note(a, fingerprint);
-}
-
 enum boot_load_begun boot_aof_begin(struct boot_aof *b)
 {
     char error[AOF_ERROR_SIZE] = "out of memory";
@@ -549,10 +551,10 @@ enum boot_load_begun boot_aof_begin(struct boot_aof *b)
         return BOOT_LOAD_FAILED;
     }
     b->imports = had_single_file && access(config_get()->appendfilename, F_OK) != 0;
-    rdb_cover(b);
     if (aof_is_empty(node->persistence->aof, 0)) {
         b->ended = true;
         aof_unlisted_clear(aof_of(b));
+        rdb_cover(b);
         if (go_on(b))
             return BOOT_LOAD_NONE;
         fail(b, node->persistence->aof->name,

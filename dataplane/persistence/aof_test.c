@@ -78,7 +78,7 @@ static void test_on_and_off(void **state)
     test_node_config(node, "appendonly", "no");
     wait_ended();
     SAYS("SET c 3", OK);
-    assert_string_equal(content(DIR "appendonly.aof.2.incr.aof"),
+    assert_string_equal(commands(DIR "appendonly.aof.2.incr.aof"),
                         SELECT("0") SELECT("0") SET_B); /* one from the file, one from the log */
     turn_on();
     assert_string_equal(content(MANIFEST), "file appendonly.aof.2.base.rdb seq 2 type b\n"
@@ -292,11 +292,11 @@ static void test_a_new_file_names_the_database(void **state)
     SAYS("SET b 2", OK);
     SAYS("BGREWRITEAOF", "+Background append only file rewriting started\r\n");
     wait_info("aof_rewrite_in_progress:0\r\n");
-    assert_string_equal(content(DIR "appendonly.aof.3.incr.aof"), SELECT("3"));
+    assert_string_equal(commands(DIR "appendonly.aof.3.incr.aof"), SELECT("3"));
     repl_log_append(test_node_shared(node)->repl_log, slice_str(SET_B), REPL_SAME_DATABASE);
-    for (int i = 0; i < POLLS_MAX && !strstr(content(DIR "appendonly.aof.3.incr.aof"), "SET"); i++)
+    for (int i = 0; i < POLLS_MAX && !strstr(commands(DIR "appendonly.aof.3.incr.aof"), "SET"); i++)
         some_time();
-    assert_string_equal(content(DIR "appendonly.aof.3.incr.aof"), SELECT("3") SET_B);
+    assert_string_equal(commands(DIR "appendonly.aof.3.incr.aof"), SELECT("3") SET_B);
 }
 
 /* Waits for a reply and asserts that it equals `want`. */
@@ -320,7 +320,7 @@ static void test_always_replies_after_the_write(void **state)
         test_send(c, text, (size_t)snprintf(text, sizeof(text), "SET k %d\r\n", i + 10));
         await_reply(c, OK);
         snprintf(want, sizeof(want), "$1\r\nk\r\n$2\r\n%d\r\n", i + 10);
-        assert_non_null(strstr(content(DIR "appendonly.aof.2.incr.aof"), want));
+        assert_non_null(strstr(commands(DIR "appendonly.aof.2.incr.aof"), want));
     }
 }
 
@@ -389,7 +389,7 @@ static void test_waitaof(void **state)
     SAYS("WAITAOF 1 0 0", "");
     test_node_config(node, "appendfsync", "everysec");
     await_reply(client, "*2\r\n:1\r\n:0\r\n");
-    assert_non_null(strstr(content(DIR "appendonly.aof.2.incr.aof"), SET_B));
+    assert_non_null(strstr(commands(DIR "appendonly.aof.2.incr.aof"), SET_B));
     test_node_config(node, "appendfsync", "no");
     SAYS("SET b 3\r\nWAITAOF 1 0 20", OK);
     await_reply(client, "*2\r\n:0\r\n:0\r\n");
@@ -533,7 +533,7 @@ static void test_a_brief_switch_off_hides_the_dataset_until_a_sync(void **state)
     assert_true(hidden_at_once && hidden_later);
     wait_info("aof_has_dataset:1\r\n");
     assert_int_equal(aof_stored(shared), repl_log_end(shared->repl_log));
-    assert_non_null(strstr(content(INCREMENT), SET_B));
+    assert_non_null(strstr(commands(INCREMENT), SET_B));
     assert_true(info_has("aof_rewrites:1\r\n"));
 }
 
@@ -559,7 +559,7 @@ static void test_no_command_precedes_a_failed_select(void **state)
     repl_log_append(shared->repl_log, slice_str(SET_B), REPL_SAME_DATABASE);
     test_node_config(node, "appendonly", "no");
     wait_ended();
-    assert_string_equal(content(DIR "appendonly.aof.3.incr.aof"), SELECT("3") SET_B);
+    assert_string_equal(commands(DIR "appendonly.aof.3.incr.aof"), SELECT("3") SET_B);
 }
 
 static uint8_t backlog[20 * BLOCK_BYTES];
@@ -581,14 +581,16 @@ static void backlog_add(void)
 /* Turns the AOF off, and asserts that the file has exactly so many bytes of `backlog`. */
 static void backlog_expect(size_t len)
 {
-    static uint8_t stored[sizeof(backlog) + 1];
+    static uint8_t stored[sizeof(backlog) + BLOCK_BYTES];
     test_node_config(node, "appendonly", "no");
     wait_ended();
     space = write_max = SIZE_MAX;
     int fd = open(INCREMENT, O_RDONLY);
-    assert_int_equal(pread(fd, stored, sizeof(stored), strlen(SELECT("0"))), len);
+    size_t size = (size_t)read(fd, stored, sizeof(stored));
     close(fd);
-    assert_int_equal(memcmp(stored, backlog, len), 0);
+    assert_true(aof_reader_feed(&(struct aof_reader){}, slice_from(stored, size)));
+    assert_int_equal(headers_remove(stored, size), strlen(SELECT("0")) + len);
+    assert_int_equal(memcmp(stored + strlen(SELECT("0")), backlog, len), 0);
 }
 
 static void test_a_backlog_needs_few_writes(void **state)

@@ -127,7 +127,11 @@ struct test_node *test_node_new(unsigned lcore_count)
     CHECK(mailbox_init(&n->control));
     n->admin.serve = serve_admin;
     n->node.control = &n->control;
+    /* A test turns persistence on itself, and then gets its replies without the disk. */
     test_node_config(n, "save", "");
+    test_node_config(n, "appendonly", "no");
+    test_node_config(n, "appendfsync", "everysec");
+    test_node_config(n, "aof-write-before-reply", "no");
     n->keyspace = keyspace_new(object_ops, 16);
     n->node.lcore_count = lcore_count;
     n->job_budget_us = 1000;

@@ -266,7 +266,7 @@ def damaged():
             ("No such file", lambda: os.unlink(base)),
             ("No such file", lambda: os.unlink(last_file())),
             (os.path.basename(base) + ", at byte", lambda: os.truncate(base, os.path.getsize(base) // 2)),
-            ("protocol error in the command stream", lambda: spoil(last_file()))):
+            ("wrong checksum between the offsets", lambda: spoil(last_file()))):
         damage()
         refuses(why)
         shutil.rmtree(FOLDER)

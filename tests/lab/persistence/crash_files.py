@@ -86,7 +86,7 @@ def temporary_files():
     crash_after("kept")
     configure("dbfilename " + kept[0])
     for name in *kept, "temp-%s.rdb" % pid, "temp-99999.rdb":
-        (DIRECTORY / name).write_bytes(b"REDIS")
+        (DIRECTORY / name).write_bytes(b"" if name == kept[0] else b"REDIS")  # with data, it would stop the start
     start_serving(b"kept")
     expect("the files", sorted(name for name in os.listdir(DIRECTORY) if name.startswith("temp-")), kept)
 

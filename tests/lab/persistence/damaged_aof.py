@@ -38,7 +38,7 @@ def one_increment(data):
 
 def files():
     paths = [*DIRECTORY.glob("appendonlydir/*"), *DIRECTORY.glob("appendonly.aof*")]
-    return {str(path.relative_to(DIRECTORY)): path.read_bytes() for path in paths if path.suffix != ".lock"}
+    return {str(path.relative_to(DIRECTORY)): path.read_bytes() for path in paths if path.suffix not in (".lock", ".covers")}
 
 
 def install(given):

@@ -7,10 +7,11 @@ import os
 import re
 import shutil
 import subprocess
+import time
 
 from tests.lib.aof_node import FOLDER, NODE, connect, lab, restart, rewrite, rewritten
 from tests.lib.cases import selected
-from tests.lib.cluster import Failed, expect
+from tests.lib.cluster import Failed, Ours, expect
 from tests.lib.resp import encode
 
 RELEASED = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "released")
@@ -163,18 +164,24 @@ def long_strings():
 
 
 def restored():
-    """With an AOF, a backup that is copied over dbfilename is ignored."""
+    """With an AOF, a backup that is copied over dbfilename stops the start."""
     client = start_with({"dump.rdb": rdb(b"REDIS0010", 10)}, "appendonly yes")
     expect("DBSIZE", client.call("DBSIZE"), 10)
+    lab("kill")
+    time.sleep(0.1)
     write("dump.rdb", rdb(b"REDIS0010", 3))
-    expect("DBSIZE", restart().call("DBSIZE"), 10)
+    expect("the cause", "dump.rdb is newer than the append-only file" in Ours(1).refusal(), True)
+    os.remove(os.path.join(NODE, "dump.rdb"))
+    lab("start")
+    expect("DBSIZE", connect().call("DBSIZE"), 10)
 
 
 def unread():
     """The log names AOF files that the configuration does not load."""
     manifest = b"file other.aof.1.base.rdb seq 1 type b\n"
     files = {"appendonlydir/other.aof.manifest": manifest, "appendonlydir/other.aof.1.base.rdb": rdb(b"REDIS0010", 3)}
-    for value, why in ("yes", "appendfilename is appendonly.aof"), ("no", "appendonly is no"):
+    why = "appendfilename is appendonly.aof"
+    for value in "yes", "no":
         start_with(files, "appendonly " + value)
         with open(os.path.join(NODE, "slotwire.log"), encoding="utf-8") as f:
             expect(why, "appendonlydir/other.aof.manifest is not loaded: " + why in f.read(), True)

@@ -22,6 +22,12 @@ def start():
     return connect()
 
 
+def restart_without_aof():
+    """The RDB file must not be older than an AOF that has recorded writes."""
+    expect("SAVE", connect().call("SAVE"), b"OK")
+    return restart("no")
+
+
 def restart(appendonly):
     kill_and_configure(appendonly)
     return start()
@@ -112,7 +118,7 @@ def main():
     expect("the AOF is in use", restart("yes").call("GET", "k"), b"appended")
 
     # The node has not loaded the AOF that this rewrite replaces.
-    client = restart("no")
+    client = restart_without_aof()
     store(client, "rewritten 3", "BGREWRITEAOF")
     [kept] = glob.glob(os.path.join(FOLDER, "before-rewrite-*"))
     replaced = shutil.copytree(kept, os.path.join(os.environ["TMPDIR"], "replaced"))
@@ -124,8 +130,8 @@ def main():
     expect("SET", client.call("APPEND", "k", "!"), 8)
     expect("the AOF continues from it", restart("yes").call("GET", "k"), b"saved 3!")
     check_folder()
-    older_rdb_file_is_not_loaded(restart("no"))
-    damaged_rdb_file_costs_nothing(restart("no"))
+    older_rdb_file_is_not_loaded(restart_without_aof())
+    damaged_rdb_file_costs_nothing(restart_without_aof())
     lab("kill")
     shutil.rmtree(FOLDER)
     shutil.copytree(replaced, FOLDER)

@@ -153,6 +153,7 @@ def detached_aof():
     expect("CONFIG SET", node.call("CONFIG", "SET", "appendonly", "yes", "appendfsync", "always"), b"OK")
     aof_node.rewritten(node)
     expect("SET", node.call("SET", "k", "appended"), b"OK")
+    expect("SAVE", node.call("SAVE"), b"OK")  # the node does not start without the AOF's newer data
     node = aof_node.restart("stop")
     expect("SET", node.call("SET", "k", "rewritten"), b"OK")
     aof_node.rewrite(node)

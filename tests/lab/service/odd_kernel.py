@@ -32,7 +32,8 @@ class Node:
     def launch(self, *options):
         return subprocess.Popen(
             [BINARY, "--nic", "tap:odd", "--ip", "10.77.0.1/24", "--dir", self.directory, "--logfile", self.log,
-             "--unixsocket", self.socket, "--packet-buffers", "8192", *options], stdout=subprocess.DEVNULL,
+             "--unixsocket", self.socket, "--packet-buffers", "8192", "--appendonly", "no", "--appendfsync", "everysec",
+             "--aof-write-before-reply", "no", *options], stdout=subprocess.DEVNULL,
             env={**os.environ, "LD_PRELOAD": SHIM, "ODD_KERNEL": self.page,
                  "ASAN_OPTIONS": os.environ.get("ASAN_OPTIONS", "") + ":verify_asan_link_order=0"})
 
