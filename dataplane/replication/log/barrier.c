@@ -40,10 +40,15 @@ static void mail_still(struct mail *mail, void *receiver)
         mail_post(&p->worker->mailbox, mail);
         return;
     }
+    uint64_t end = repl_log_end(l);
+    if (!p->ends && end != repl_log_boundary(l)) { /* within a message, which no file may split */
+        mail_post(&p->worker->mailbox, mail);
+        return;
+    }
     bool wanted = !p->ends;
     p->still = !p->ends;
     if (wanted)
-        p->held(p->arg, repl_log_end(l));
+        p->held(p->arg, end);
     else
         barrier_free(p);
 }
