@@ -87,20 +87,30 @@ static bool leaves_default_open(const struct users_file *users, const struct con
     return users->count > 0 && config->requirepass.len == 0;
 }
 
+static bool has_open_user(const struct users_file *users)
+{
+    for (uint32_t i = 0; i < users->count; i++)
+        if (users->rows[i].rules->any_password)
+            return true;
+    return false;
+}
+
 /* Parses the text again, with a default user that accepts no login. That user keeps its
- * permissions, so that the client that has run ACL LOAD can still correct the file. */
+ * permissions, so that the client that has run ACL LOAD can still correct the file. It also keeps
+ * nopass, and with that protected mode, if another user needs no password. */
 static bool default_disable(struct slice text, const struct config *config,
                             struct users_file *users, char err[USERS_ERROR_SIZE])
 {
-    static const char line[] = "\nuser " USERS_DEFAULT " off ~* &* +@all";
-    char *whole = malloc(text.len + sizeof(line));
+    const char *line = has_open_user(users) ? "\nuser " USERS_DEFAULT " off nopass ~* &* +@all"
+                                            : "\nuser " USERS_DEFAULT " off ~* &* +@all";
+    char *whole = malloc(text.len + strlen(line) + 1);
     users_file_free(users);
     if (whole == nullptr) {
         snprintf(err, USERS_ERROR_SIZE, "Error loading ACLs: %s.", strerror(ENOMEM));
         return false;
     }
     memcpy(whole, text.data, text.len);
-    memcpy(whole + text.len, line, sizeof(line));
+    memcpy(whole + text.len, line, strlen(line) + 1);
     bool read = users_file_read(slice_from(whole, text.len + strlen(line)), config->aclfile,
                                 config_channels_open(config), users, err);
     free(whole);
