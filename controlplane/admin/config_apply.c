@@ -366,7 +366,7 @@ static bool set_dir(struct config *next, char *err)
     char path[PATH_MAX], why[OUTDATED_FILE_ERROR_SIZE];
     if (realpath(next->dir, path) && !outdated_path_check(path, why))
         return refuse_set(err, slice_str("dir"), why);
-    if (!work_dir_enter(next->dir))
+    if (!work_dir_enter(next->dir) || !secret_store_follow(config_get()))
         return refuse_set(err, slice_str("dir"), strerror(errno));
     return dir_name(next) ||
            refuse_set(err, slice_str("dir"), "can't get the absolute path of the directory");

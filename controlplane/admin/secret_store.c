@@ -1,10 +1,14 @@
 #include "secret_store.h"
 #include <errno.h>
+#include <limits.h>
 #include <openssl/crypto.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <unistd.h>
 #include "cluster_secret.h"
+#include "config_file.h"
 #include "file_replace.h"
 
 /* A file that cannot be examined counts, so that the start fails instead of dropping the secret. */
@@ -50,4 +54,21 @@ void secret_store_write(struct admin_request *request)
         snprintf(request->error, sizeof(request->error),
                  "ERR Cannot write the file " CLUSTER_SECRET_STORED_FILE " in dir: %s",
                  strerror(errno));
+}
+
+bool secret_store_follow(const struct config *before)
+{
+    char path[PATH_MAX];
+    size_t len;
+    if (strcmp(before->cluster_secret_file, CLUSTER_SECRET_STORED_FILE) != 0 ||
+        access(CLUSTER_SECRET_STORED_FILE, F_OK) == 0)
+        return true;
+    snprintf(path, sizeof(path), "%s/" CLUSTER_SECRET_STORED_FILE, before->dir);
+    char *text = config_file_read(path, &len);
+    if (text == nullptr)
+        return errno == ENOENT;
+    bool copied = file_replace(CLUSTER_SECRET_STORED_FILE, text, len);
+    OPENSSL_cleanse(text, len);
+    free(text);
+    return copied;
 }

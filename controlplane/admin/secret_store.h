@@ -13,3 +13,6 @@ bool secret_store_check(struct admin_request *request, const struct config *conf
                         bool knows_others);
 /* Writes the checked secret durably, or sets the request's error. Blocks on disk I/O. */
 void secret_store_write(struct admin_request *request);
+/* After CONFIG SET dir: copies the stored secret into the working directory, unless that has one.
+ * Returns false and sets errno on failure. Blocks on disk I/O. */
+[[nodiscard]] bool secret_store_follow(const struct config *before);

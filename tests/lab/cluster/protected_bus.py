@@ -65,6 +65,13 @@ def create():
     ok(outsider, "CLUSTER", "MEET", first.host, first.port)
     within(30, "a node with a copy of the file joins", lambda: known(outsider) == 4)
 
+    outsider.stop()
+    outsider.append("slotwire.conf", "enable-protected-configs yes")
+    outsider.file("other").mkdir()
+    outsider.start()
+    ok(outsider, "CONFIG", "SET", "dir", "other")
+    expect("the secret after CONFIG SET dir", outsider.file("other/cluster-secret").read_text(), secret)
+
 
 def upgrade():
     """The nodes form a cluster with an open bus, which no directive records, as with an earlier release."""
