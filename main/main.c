@@ -346,6 +346,7 @@ static void on_tick(void *arg, uint64_t now_us)
     machine_shared_follow_listeners(run->machine, run->control); /* one may have been retried */
     if (!run->no_data)
         machine_shared_tick(run->machine, now_us);
+    boot_aof_tick(&run->aof, now_us);
     reload_aof_tick(&run->reload, now_us);
     config_apply_dir_follow();
     dir_loss_follow(run);

@@ -111,7 +111,7 @@ void control_no_file(struct control *c);
 void control_loads_anew(struct control *c);
 /* Before loading: the operator has replaced the data with a backup. */
 void control_restores(struct control *c);
-/* Returns true if this node is a replica, or another member of its shard has all its writes. */
+/* Returns true if this node is a replica, so that it can fetch its data again. */
 bool control_has_other_copy(const struct control *c);
 /* What the loaded files say about the data. */
 struct control_data {

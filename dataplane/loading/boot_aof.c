@@ -29,6 +29,8 @@
 #include "repl_log.h"
 
 #define PROGRESS_INTERVAL_US 5000000
+#define DEMOTION_WAIT_US 3000000 /* for a cluster primary to learn that it was replaced */
+#define REMEDY_DAMAGED "Promote a replica and move this node's files away, or restore a backup"
 #define REMEDY_UNREADABLE "Check the disk, or restore a backup"
 
 static struct aof *aof_of(const struct boot_aof *b)
@@ -58,14 +60,11 @@ static void fail(struct boot_aof *b, const char *name, const char *why)
         b->failed(b->arg);
 }
 
-/* A checksum has failed. If another node has the data, this one exits, and its next start fetches
- * the data from there. Returns false, and does nothing, otherwise. */
-static bool repair_begin(struct boot_aof *b, const char *name, const char *why)
+/* The node exits, and its next start fetches the data from the other nodes. */
+static void repair_begin(struct boot_aof *b)
 {
     char error[BOOT_ERROR_SIZE];
-    if (b->again || b->imports || !b->has_other_copy(b->arg))
-        return false;
-    log_warning("The append-only file is damaged: %s: %s", name, why);
+    log_warning("The append-only file is damaged: %s: %s", b->damage.name, b->damage.place);
     aof_files_close(aof_of(b));
     if (boot_discard_damaged(config_get(), error))
         log_warning("The next start fetches the data from the other nodes. Exiting.");
@@ -73,7 +72,29 @@ static bool repair_begin(struct boot_aof *b, const char *name, const char *why)
         log_warning("Cannot move the damaged files aside: %s. Exiting.", error);
     b->ended = true;
     b->failed(b->arg);
-    return true;
+}
+
+/* Only a replica gives up its files, so a shard whose copies are all damaged keeps one. */
+void boot_aof_tick(struct boot_aof *b, uint64_t now_us)
+{
+    char why[sizeof(b->damage.place) + sizeof(b->damage.remedy) + 2];
+    if (!b->damage.name || b->ended || b->stopping)
+        return;
+    bool may_repair = !b->again && !b->imports;
+    if (may_repair && b->has_other_copy(b->arg)) {
+        repair_begin(b);
+    } else if (!may_repair || !b->node->cluster || now_us >= b->damage.until_us) {
+        snprintf(why, sizeof(why), "%s. %s", b->damage.place, b->damage.remedy);
+        fail(b, b->damage.name, why);
+    }
+}
+
+/* Call when the place and the remedy of a wrong checksum are set. */
+static void damage_found(struct boot_aof *b, const char *name)
+{
+    b->damage.name = name;
+    b->damage.until_us = clock_now_us() + DEMOTION_WAIT_US;
+    boot_aof_tick(b, clock_now_us());
 }
 
 /* ---- a file as a stream ---- */
@@ -152,6 +173,8 @@ static void rdb_cover(const struct boot_aof *b)
     uint64_t fingerprint =
         b->rdb_is_foreign ? AOF_FINGERPRINT_UNKNOWN : aof_rdb_fingerprint(AT_FDCWD, a->saved);
     atomic_store_explicit(&a->rdb_fingerprint, fingerprint, memory_order_relaxed);
+    atomic_store_explicit(&a->rdb_place, aof_rdb_place(config_get()->dir, a->saved),
+                          memory_order_relaxed);
     if (!b->rdb_is_foreign)
         aof_covers_note(a, fingerprint);
 }
@@ -315,18 +338,16 @@ static bool cut_off(struct boot_aof *b, const struct aof_file *file)
 
 static void damage_report(struct boot_aof *b, const struct aof_file *file)
 {
-    char place[96], why[512];
     uint64_t first = b->from + b->frames.frame.offset, end = b->from + b->frames.offset;
-    snprintf(place, sizeof(place), "wrong checksum between the offsets %llu and %llu",
-             (unsigned long long)first, (unsigned long long)end);
-    if (repair_begin(b, file->name, place))
-        return;
-    snprintf(why, sizeof(why),
-             "%s. Promote a replica and move this node's files away, or restore a backup. To "
-             "discard all later writes, truncate a copy of the file to %llu bytes. If you have "
-             "edited the file, also delete its first line, which turns its checksums off",
-             place, (unsigned long long)first);
-    fail(b, file->name, why);
+    snprintf(b->damage.place, sizeof(b->damage.place),
+             "wrong checksum between the offsets %llu and %llu", (unsigned long long)first,
+             (unsigned long long)end);
+    snprintf(b->damage.remedy, sizeof(b->damage.remedy),
+             REMEDY_DAMAGED ". To discard all later writes, truncate a copy of the file to %llu "
+                            "bytes. If you have edited the file, insert #edited as its first line, "
+                            "which turns its checksums off",
+             (unsigned long long)first);
+    damage_found(b, file->name);
 }
 
 /* The file ends after a whole command. It may still be shorter than its last header says. */
@@ -491,8 +512,12 @@ static void on_no_base(void *arg)
 {
     struct boot_aof *b = arg;
     const char *name = b->base.base_name;
-    if (name && aof_base_is_damaged(aof_of(b), name) && repair_begin(b, name, "wrong checksum"))
+    if (name && !b->imports && aof_base_is_damaged(aof_of(b), name)) {
+        strcpy(b->damage.place, "wrong checksum");
+        strcpy(b->damage.remedy, REMEDY_DAMAGED);
+        damage_found(b, name);
         return;
+    }
     if (b->imports)
         aof_import_undo(aof_of(b));
     b->ended = true;

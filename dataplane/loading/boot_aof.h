@@ -38,6 +38,12 @@ struct boot_aof {
     struct aof_reader frames;
     uint64_t header_bytes; /* of the frames of the files that have been applied */
 
+    struct {
+        const char *name; /* of the file; NULL: no checksum is wrong */
+        char place[96], remedy[288];
+        uint64_t until_us;
+    } damage;
+
     int error;     /* errno of a failed read; 0: none */
     size_t next;   /* index into the manifest's files */
     uint64_t from; /* file offset of the first command, after any RDB part */
@@ -57,6 +63,8 @@ enum boot_load_begun boot_aof_begin(struct boot_aof *b);
  * as a replica of the file (reload_aof.h). Ends with a call of loaded() or failed(); the node then
  * acts as a primary again. */
 void boot_aof_again(struct boot_aof *b);
+/* Call regularly. After a wrong checksum, a cluster primary waits briefly to become a replica. */
+void boot_aof_tick(struct boot_aof *b, uint64_t now_us);
 bool boot_aof_goes_on(const struct boot_aof *b);
 /* Returns a lower bound, at least 1, for the offset that this replica's primary had reached when
  * the files were written. Valid after loaded(). */

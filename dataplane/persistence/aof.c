@@ -187,6 +187,14 @@ bool aof_append_text(struct aof *a, struct slice text)
     return true;
 }
 
+bool aof_append_unchecked(struct aof *a, struct slice text)
+{
+    if (parts_append(a, (struct slice){0}, &text, 1) == 0)
+        return false;
+    aof_unsynced_text(a, text);
+    return true;
+}
+
 /* Returns the reader's next contiguous bytes: at most max, and none beyond a cut or a note. */
 static struct slice part_peek(struct aof *a, struct chain_reader *log, uint64_t max)
 {

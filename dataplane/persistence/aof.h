@@ -180,8 +180,9 @@ struct aof {
     /* Of dbfilename as this process has loaded or saved it; 0: unknown. w: the control thread at
      * the start, then the thread of each save; relaxed */
     _Atomic(uint64_t) rdb_fingerprint;
-    _Atomic(uint64_t) breaks; /* aof_break(), and lost files; w: in a barrier, or the thread */
-    _Atomic(uint64_t) spoilt; /* 1 + repl_log_restarts() at the last aof_spoil(); 0: none */
+    _Atomic(uint64_t) rdb_place; /* aof_rdb_place() of that file; w: who begins those; relaxed */
+    _Atomic(uint64_t) breaks;    /* aof_break(), and lost files; w: in a barrier, or the thread */
+    _Atomic(uint64_t) spoilt;    /* 1 + repl_log_restarts() at the last aof_spoil(); 0: none */
     _Atomic(struct aof_payload *) payload; /* aof_payload.h; NULL: none is offered */
     /* 1 + repl_log_restarts() of that payload, until `rewriting` is set for it; 0: none */
     _Atomic(uint64_t) offered;

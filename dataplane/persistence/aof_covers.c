@@ -33,6 +33,11 @@ uint64_t aof_rdb_fingerprint(int dir_fd, const char *path)
     return crc > AOF_FINGERPRINT_UNKNOWN ? crc : AOF_FINGERPRINT_UNKNOWN + 1;
 }
 
+uint64_t aof_rdb_place(const char *dir, const char *name)
+{
+    return rdb_crc(rdb_crc(0, dir, strlen(dir) + 1), name, strlen(name));
+}
+
 static struct slice line_print(struct aof_covers covers, char line[LINE_SIZE])
 {
     snprintf(line, LINE_SIZE, "%016" PRIx64 " %016" PRIx64 "\n", covers.fingerprints[0],

@@ -19,6 +19,8 @@ struct aof_covers {
 
 /* Returns a non-zero value that identifies the contents of an RDB file, also in a copy of it. */
 uint64_t aof_rdb_fingerprint(int dir_fd, const char *path);
+/* Returns a value that changes with the path of the RDB file. Pure. */
+uint64_t aof_rdb_place(const char *dir, const char *name);
 /* Returns false if the file is missing or invalid. */
 bool aof_covers_read(int dir_fd, const char *path, struct aof_covers *covers);
 /* A failure is ignored: the next start then compares the files' times. */

@@ -8,7 +8,7 @@
  * the header comes first and checks itself, a damaged length cannot look like an interrupted write.
  *
  * Bytes between frames, which another server or an earlier release has written, are not checked.
- * Offsets count from the file's first command, so deleting the first line invalidates all headers,
+ * Offsets count from the file's first command, so inserting a first line invalidates all headers,
  * and leaves a file without checksums.
  *
  * Pure. */

@@ -83,7 +83,8 @@ bool aof_cut_apply(struct aof *a, struct aof_cut *cut, bool disjoint)
     (void)aof_copy(a, UINT64_MAX);
     aof_sync_now(a);
     a->rewrite_seq = 0;
-    bool whole = a->log.offset == cut->log.offset; /* else the node ends, and the disk is full */
+    /* Otherwise the node ends with a full disk, or a frame already has a message after the cut. */
+    bool whole = a->log.offset == cut->log.offset && a->frame_left == 0;
     bool continues = !disjoint && !a->disjoint && a->log.block;
     bool begun = aof_watch_check(a) && (continues ? whole && incr_follow(a) : incr_begin_anew(a));
     if (begun) {

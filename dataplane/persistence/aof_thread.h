@@ -15,6 +15,8 @@ void aof_error_clear(struct aof *a);
 /* Appends a frame of text that is not in the replication log, retrying on errors. Returns false,
  * after truncating a partial write, if aof_error() ends the retries. */
 [[nodiscard]] bool aof_append_text(struct aof *a, struct slice text);
+/* The same without a frame, for an annotation at the start of a file. */
+[[nodiscard]] bool aof_append_unchecked(struct aof *a, struct slice text);
 /* Each file is loaded by itself, from database 0 on, so it starts with a SELECT. Appends that if it
  * is still due. Returns false if it remains due, and no command may be appended. */
 [[nodiscard]] bool aof_select_write(struct aof *a);

@@ -20,7 +20,9 @@ static bool stamp_write(struct aof *a)
     if (now_s == a->stamp.written_s)
         return true;
     int len = snprintf(text, sizeof(text), "#TS:%lld\r\n", (long long)now_s);
-    if (!aof_append_text(a, slice_from(text, (size_t)len)))
+    /* redis-check-aof refuses a time before the base only if the timestamp is at offset 0. */
+    const struct slice line = slice_from(text, (size_t)len);
+    if (!(a->fd_size == 0 ? aof_append_unchecked(a, line) : aof_append_text(a, line)))
         return false;
     a->stamp.written_s = now_s;
     return true;

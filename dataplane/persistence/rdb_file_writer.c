@@ -283,6 +283,10 @@ struct rdb_writer_thread *rdb_writer_thread_new(struct worker *w, const struct r
     rdb_temporary_name(t->temporary, getpid());
     if (place->folder_fd == AT_FDCWD && !place->ops && strcmp(t->name, w->config->db_filename) == 0)
         t->aof = w->node->persistence->aof;
+    uint64_t rdb_place = aof_rdb_place(w->config->dir, t->name);
+    if (t->aof &&
+        atomic_exchange_explicit(&t->aof->rdb_place, rdb_place, memory_order_relaxed) != rdb_place)
+        atomic_store_explicit(&t->aof->rdb_fingerprint, 0, memory_order_relaxed);
     /* Until its first base is complete, an AOF that was turned on has older data. */
     if (aof_is_on(t->aof) &&
         atomic_load_explicit(&t->aof->whole, memory_order_relaxed) != UINT64_MAX)

@@ -94,7 +94,7 @@ void cluster_shell_round(struct cluster_shell *s, uint64_t now_us);
 void cluster_shell_loading(struct cluster_shell *s);
 /* The data that is about to be loaded is the operator's choice, so replicas do not override it. */
 void cluster_shell_restores(struct cluster_shell *s);
-/* Returns true if another node is in the in-sync set, or this is an asynchronous replica. */
+/* Returns true if this node is a replica, and not the only member of its in-sync set. */
 bool cluster_shell_has_other_copy(const struct cluster_shell *s);
 /* Call instead if there is no file to load, before the lcores run. */
 void cluster_shell_no_file(struct cluster_shell *s);

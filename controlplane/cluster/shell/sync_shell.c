@@ -195,11 +195,10 @@ bool cluster_shell_has_other_copy(const struct cluster_shell *s)
 {
     const struct sync_record *record =
         cluster_sync_record(s->cluster, cluster_self_shard_id(s->cluster));
-    bool waits = record && record->on && record->mode != SYNC_MODE_NO;
-    if (!cluster_is_primary(s->cluster) && !waits)
-        return true;
-    bool is_member = waits && sync_record_member(record, cluster_self_id(s->cluster));
-    return waits && record->member_count > is_member;
+    if (cluster_is_primary(s->cluster))
+        return false;
+    return !record || !record->on || record->member_count > 1 ||
+           !sync_record_member(record, cluster_self_id(s->cluster));
 }
 
 void sync_shell_flush(struct cluster_shell *s)

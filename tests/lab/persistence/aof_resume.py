@@ -98,7 +98,7 @@ def edit(node, path_of, change):
 
 
 def edited_value(primary, replica):
-    edit(replica, last_file, lambda data: data.partition(b"\n")[2].replace(b"element", b"changed"))
+    edit(replica, last_file, lambda data: b"#edited\r\n" + data.replace(b"element", b"changed"))
 
 
 def truncated_primary(primary, replica):
