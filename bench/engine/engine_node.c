@@ -87,6 +87,7 @@ static void config_begin(const struct engine_options *o)
     unsigned connections = o->connections * o->lcores;
     struct config *config = config_new();
     setting(config, "save", "");
+    setting(config, "protected-mode", "no");
     if (connections + CLIENTS_SPARE > (unsigned)config->maxclients) {
         snprintf(clients, sizeof(clients), "%u", connections + CLIENTS_SPARE);
         setting(config, "maxclients", clients);

@@ -41,8 +41,10 @@ def dd_ns(path: Path, *options: str) -> tuple[float, float]:
 
 def receiver_ns(binary: str, aof: Path, start: int) -> float:
     """Sends the AOF from that offset on to a replica, which must not fall back to serial apply on a busy machine."""
-    with aof.open("rb", buffering=0) as stream:
-        stream.seek(start)
+    with aof.open("rb") as file, tempfile.TemporaryFile(dir=aof.parent) as stream:
+        file.seek(start)
+        stream.writelines(line for line in file if not line.startswith(b"#SUM:"))  # a replication stream has no checksums
+        stream.seek(0)
         lines = subprocess.check_output([binary, "--cluster", "--lcores", "2", "--primary"], stdin=stream, text=True,
                                         env={**os.environ, "SLOTWIRE_APPLY_FORCE": "1"})
     if not lines:

@@ -8,7 +8,8 @@
  *
  * Memory ordering: pointers and the state of a place are stored with release and loaded with
  * acquire; numbers are relaxed, since each is good by itself. Who waits for acknowledgements (WAIT)
- * and who receives them use seq_cst on waiting_lcores, ack_offset and disk_offset: one of both sees the other.
+ * and who receives them use seq_cst on waiting_lcores, ack_offset and disk_offset: one of both sees
+ * the other.
  *
  * Offsets count the bytes of the replication stream: the offset of a state is how many bytes led to
  * it, so a replica that has all of them has acknowledged master_repl_offset. */
@@ -42,7 +43,6 @@ enum repl_failover_state {
     REPL_FAILOVER_WAIT_REPLICA, /* "waiting-for-sync": writes stand still */
     REPL_FAILOVER_IN_PROGRESS,  /* "failover-in-progress": PSYNC FAILOVER was sent */
 };
-
 
 struct repl_view {
     uint64_t version;
@@ -78,14 +78,15 @@ struct repl_replica_info {
 
 struct repl_replica {
     _Atomic(const struct repl_replica_info *) card; /* w: control; NULL: the place is free */
-    _Atomic(uint32_t) state;                /* enum repl_replica_state; w: the link's lcore */
-    _Atomic(bool) loaded;                   /* it has continued or acknowledged; the same */
-    _Atomic(uint64_t) ack_offset;           /* w: the link's lcore */
-    _Atomic(uint64_t) disk_offset;          /* its append-only file has so much; the same */
-    _Atomic(uint64_t) ack_us;               /* monotonic; w: the link's lcore */
-    _Atomic(uint64_t) payload_bytes;        /* of the snapshot that it reads, or 0; the same */
+    _Atomic(uint32_t) state;         /* enum repl_replica_state; w: the link's lcore */
+    _Atomic(bool) loaded;            /* it has continued or acknowledged; the same */
+    _Atomic(uint64_t) ack_offset;    /* w: the link's lcore */
+    _Atomic(uint64_t) disk_offset;   /* its append-only file has so much; the same */
+    _Atomic(uint64_t) ack_us;        /* monotonic; w: the link's lcore */
+    _Atomic(uint64_t) payload_bytes; /* of the snapshot that it reads, or 0; the same */
     /* A newer link has the same address or ID, so this one may be that replica's dead connection,
-     * and does not count. Set by control; cleared by the lcore when later bytes are acknowledged. */
+     * and does not count. Set by control; cleared by the lcore when later bytes are acknowledged.
+     */
     _Atomic(bool) doubted;
 };
 

@@ -20,7 +20,7 @@ struct bus_end {
     bool ready, starved; /* in these lists */
     bool stranger;
     uint64_t silent_until_us; /* a stranger */
-    bool undecided; /* its next message is too large for one: control is to say who it is */
+    bool undecided;       /* its next message is too large for one: control is to say who it is */
     bool peer_is_foreign; /* its last header was not that of a slotwire node (bus_reserved.h) */
     struct bus_packer packer;
     /* In. */
@@ -67,7 +67,7 @@ struct bus_links {
     uint32_t unlogged;      /* faults since */
     /* By direction, inbound last, so that a flood of connections hides no failure of our own. */
     uint64_t auth_log_due_us[2];
-    bool answered;          /* since bus_links_answered() was asked */
+    bool answered; /* since bus_links_answered() was asked */
     bool ended;
 };
 

@@ -378,7 +378,7 @@ static bool step(struct bus_end *e)
 
 bool bus_end_turn(struct bus_end *e, uint32_t *steps)
 {
-    for (uint32_t i = 0; i<BUS_TURN_STEPS && * steps> 0; i++, --*steps) {
+    for (uint32_t i = 0; i < BUS_TURN_STEPS && *steps > 0; i++, --*steps) {
         if (!may_read(e))
             return false;
         if (step(e))

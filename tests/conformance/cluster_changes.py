@@ -191,7 +191,8 @@ def syntax(node):
 def alone(nodes):
     ours, stock = nodes
     later = (b"FLUSHSLOT ", b"SLOT-STATS ", b"MIGRATESLOTS ", b"GETSLOTMIGRATIONS", b"CANCELSLOTMIGRATIONS",
-             b"SITE ", b"SITEFEED ", b"SITEINFO ", b"SYNCSLOTS ", b"SYNC ", b"VOTERS ", b"REPLICATE NO ONE")  # than Redis 7.4
+             b"SETSECRET ", b"SITE ", b"SITEFEED ", b"SITEINFO ", b"SYNCSLOTS ", b"SYNC ", b"VOTERS ",
+             b"REPLICATE NO ONE")  # than Redis 7.4
     if oracle.differs("CLUSTER MYSHARDID"):
         later += (b"MYSHARDID",)
     compare("CLUSTER HELP", [line for line in syntax(ours) if not line.startswith(later)], syntax(stock))

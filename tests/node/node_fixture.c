@@ -181,6 +181,7 @@ static void process_setup(void)
     struct slice yes = slice_str("yes"), never = slice_str("");
     assert_true(config_set(config, slice_str("enable-debug-command"), &yes, 1, true, err));
     assert_true(config_set(config, slice_str("save"), &never, 1, true, err));
+    config->protected_mode = false; /* the clients come over the port, without a password */
     config_publish(config);
     once = true;
 }

@@ -34,7 +34,7 @@ MUTANTS = (
     ("seeds", "cluster_vote.c", "vote->frame, vote->ticket);", "vote->frame, 0);"),
     ("seeds", "replication_shared.c", "count += repl_replica_has(r, offset)", "count += repl_replica_has(r, offset / 2)"),
     ("seeds", "ids.c", "offset <= ids->second_offset", "true"),
-    ("seeds", "aof.c", "(parts[0].data + skip)", "(parts[0].data)"),
+    ("seeds", "aof.c", "(part.data + skipped)", "(part.data)"),
     ("seeds", "repl_merge.c", "(l, part->last_database)", "(l, part->first_database)"),
     ("seeds", "list_block.c", "end_name(from_head), end_name(to_head));", "end_name(from_head), end_name(from_head));"),
     ("seeds", "turn.c", "t->wanted && !t->claim", "false"),

@@ -125,7 +125,9 @@ static int setup(void **state)
     keys = saves = refusals = serves = 0;
     clock_init();
     qsbr_register();
-    config_publish(config_new());
+    struct config *config = config_new();
+    config->appendonly = false;
+    config_publish(config);
     shared = calloc(1, sizeof(*shared));
     chain = byte_chain_new(0, 64);
     log_enabled = by_file = false;

@@ -9,7 +9,7 @@
 #include <string.h>
 #include <unistd.h>
 #include <cmocka.h>
-#include "aof_frame.h"
+#include "aof_headers.h"
 #include "test_node.h"
 
 #define DIR "appendonlydir/"
@@ -47,18 +47,6 @@ static inline const char *content(const char *name)
     if (fd >= 0)
         close(fd);
     return text;
-}
-
-/* Removes the headers of the frames, and returns the remaining length. */
-static inline size_t headers_remove(void *bytes, size_t len)
-{
-    for (char *at = bytes; (at = memmem(bytes, len, AOF_FRAME_MAGIC, strlen(AOF_FRAME_MAGIC)));) {
-        const char *end = (char *)bytes + len, *next = memchr(at, '\n', (size_t)(end - at));
-        next = next ? next + 1 : end;
-        memmove(at, next, (size_t)(end - next));
-        len -= (size_t)(next - at);
-    }
-    return len;
 }
 
 /* Like content(), for an incremental file without those headers. */

@@ -12,6 +12,7 @@
 #include <cmocka.h>
 #include "aof.h"
 #include "aof_rewrite.h"
+#include "testing/aof_headers.h"
 #include "follower.h"
 #include "persistence_worker.h"
 #include "repl_log.h"
@@ -127,7 +128,7 @@ static void file_has(const char *name, const char *const *lines)
     for (int i = 0; i < POLLS_MAX && strlen(got) < len; i++) {
         int fd = open(name, O_RDONLY);
         ssize_t some = read(fd, got, sizeof(got) - 1);
-        got[some > 0 ? some : 0] = '\0';
+        got[headers_remove(got, some > 0 ? (size_t)some : 0)] = '\0';
         close(fd);
         some_time();
     }

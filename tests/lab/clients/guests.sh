@@ -28,7 +28,8 @@ T
 }
 
 lab up 1 standalone
-lab exec ip addr add 192.0.2.7/32 dev lo
+# The kernel accepts this address, but it is none of the host's own, which a TAP port admits.
+lab exec ip route add local 192.0.2.7/32 dev lo src 127.0.0.1
 
 echo "programs of this machine, by the kernel's loopback"
 expect PONG cli -h 127.0.0.1 ping

@@ -7,6 +7,7 @@ import ctypes
 import os
 import pathlib
 import re
+import shutil
 import socket
 import ssl
 import subprocess
@@ -289,6 +290,7 @@ def restarting(node):
             node.start()
 
     node.kill()
+    shutil.rmtree(node.file("appendonlydir"), ignore_errors=True)  # the AOF was on only by CONFIG SET
     starter = threading.Thread(target=start)
     starter.start()
     try:
