@@ -18,6 +18,7 @@
 #include <cmocka.h>
 #include "aof_commit.h"
 #include "aof_rewrite.h"
+#include "barrier.h"
 #include "follower.h"
 #include "persistence_worker.h"
 #include "repl_log.h"
@@ -650,10 +651,33 @@ static void test_the_backlog_limit_needs_no_tick(void **state)
     assert_int_equal(w->write_limits, 0);
 }
 
+static void cut_note(void *cut, uint64_t log_end)
+{
+    *(uint64_t *)cut = log_end;
+}
+
+/* Messages pass a write barrier, and one merge places only a part of a large one. */
+static void test_a_barrier_splits_no_message(void **state)
+{
+    struct repl_log *log = test_node_shared(node)->repl_log;
+    uint64_t cut = UINT64_MAX;
+    turn_on();
+    uint64_t awaited = repl_log_take(log);
+    write_barrier(test_worker(node, 0), cut_note, &cut);
+    some_rounds(8);
+    assert_int_equal(cut, UINT64_MAX);
+    repl_log_append(log, slice_from(backlog, sizeof(backlog)), REPL_SAME_DATABASE);
+    repl_log_submit_gap(log, awaited, 0);
+    for (int i = 0; i < POLLS_MAX && cut == UINT64_MAX; i++)
+        some_rounds(1);
+    assert_int_equal(cut % sizeof(backlog), 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(test_on_and_off),
+        TEST(test_a_barrier_splits_no_message),
         TEST(test_switched_at_any_moment),
         TEST(test_leftovers_of_a_killed_node),
         TEST(test_rewrite_clears_the_unsynced_marker),
