@@ -59,24 +59,6 @@ bool cluster_arguments_fit(struct call *c)
     return true;
 }
 
-/* Logs a warning for SETSLOT MIGRATING if the slot has keys that redis-cli would leave behind. The
- * command cannot be refused, because valkey-cli, which moves those keys, sends the same one. */
-static void migration_warn(const struct call *c)
-{
-    int64_t slot;
-    if (c->argc != 5 || strcmp(c->command->name, "setslot") != 0 ||
-        !slice_equal_word(c->argv[3], "migrating") || !parse_i64(c->argv[2], &slot) || slot < 0 ||
-        slot >= SLOTS)
-        return;
-    uint64_t keys = 0;
-    for (unsigned database = 1; database < ks_databases(c->ks->shared); database++)
-        keys += ks_hash_slot_count(c->ks->shared, database, (uint16_t)slot);
-    if (keys > 0)
-        log_warning("Migrating slot %u, which has %llu keys outside database 0. redis-cli does not "
-                    "move them, and they are then deleted: use valkey-cli 9 or later",
-                    (unsigned)slot, (unsigned long long)keys);
-}
-
 /* Refuses MEET with an address outside the loopback or the network that the bus is confined to,
  * because the handshake would only time out. Returns true if an error was replied. */
 static bool meet_refuse(struct call *c)
@@ -114,7 +96,6 @@ void cmd_cluster_ask(struct call *c)
 {
     if (!cluster_is_enabled(c) || !cluster_arguments_fit(c) || meet_refuse(c))
         return;
-    migration_warn(c);
     admin_ask(c, ADMIN_CLUSTER, c->argv + 1, c->argc - 1);
 }
 
@@ -179,6 +160,17 @@ static void slot_key_reply(void *arg, const struct entry *e)
     reply_bulk(keys->reply, entry_key(e));
 }
 
+/* Returns true if the client is about to move the slot without its keys outside database 0, as
+ * redis-cli does. The source would delete them when the target claims the slot. */
+static bool would_leave_keys(const struct call *c, uint16_t slot)
+{
+    const struct cluster_view *view = cluster_view_get(c->worker->node->cluster);
+    if (c->session->flags & SESSION_KNOWS_DATABASES || !view ||
+        !(cluster_view_entry(view, slot) & CLUSTER_VIEW_MIGRATING))
+        return false;
+    return ks_hash_slot_total(c->ks->shared, slot) > ks_hash_slot_count(c->ks->shared, 0, slot);
+}
+
 void cmd_cluster_getkeysinslot(struct call *c)
 {
     int64_t slot, max;
@@ -187,6 +179,12 @@ void cmd_cluster_getkeysinslot(struct call *c)
         return;
     if (slot < 0 || slot >= SLOTS || max < 0) {
         reply_error(c->reply, "ERR Invalid slot or number of keys");
+        return;
+    }
+    if (would_leave_keys(c, (uint16_t)slot)) {
+        reply_error(c->reply,
+                    "ERR The migrating slot has keys outside database 0, which redis-cli would "
+                    "lose. Finish the move with valkey-cli 9 --cluster fix, or send SELECT first");
         return;
     }
     struct ks_hash_slot_scan scan = {c->database, (uint16_t)slot, 0};

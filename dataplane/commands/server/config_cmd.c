@@ -6,6 +6,7 @@
 #include "config.h"
 #include "families.h"
 #include "reserve.h"
+#include "session.h"
 
 /* A long one fits no name either way; as a pattern it is looked at in pieces. */
 #define PLAIN_NAME_MAX 4096
@@ -52,6 +53,10 @@ void cmd_config_get(struct call *c)
     uint64_t count = 0, bytes = 0;
     for (uint32_t i = 2; i < c->argc; i++)
         bytes += c->argv[i].len;
+    /* valkey-cli asks this before it moves a slot, and selects no database before the second. */
+    if (slice_equal_word(c->argv[2], "cluster-databases") ||
+        slice_equal_word(c->argv[2], "databases"))
+        c->session->flags |= SESSION_KNOWS_DATABASES;
     if (bytes > CALL_GLOB_SHORT_BYTES && call_is_long(c, UINT64_MAX))
         return;
     uint32_t *wanted_by = must_calloc((size_t)config_option_count(), sizeof(*wanted_by));

@@ -44,6 +44,7 @@ void cmd_select(struct call *c)
         reply_error(c->reply, REPLY_NO_DATABASE);
     else {
         c->session->database = (uint16_t)index;
+        c->session->flags |= SESSION_KNOWS_DATABASES;
         reply_ok(c->reply);
     }
 }

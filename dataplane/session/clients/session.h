@@ -45,6 +45,7 @@ enum session_flags {
     SESSION_REPLCONF = 1 << 24, /* has a replica_link (replication/primary/replica_link.h) */
     SESSION_REPLICA = 1 << 25,  /* said PSYNC or SYNC: gets the log's bytes, and no reply */
     SESSION_PRIMARY = 1 << 26,  /* what our primary sends is executed in its name, unanswered */
+    SESSION_KNOWS_DATABASES = 1 << 27, /* has sent SELECT, or asked for their number */
     SESSION_HEARS_MOVES =
         1 << 28,               /* CLIENT MAINT_NOTIFICATIONS ON: sessions/maint_notifications.c */
     SESSION_TRACKS = 1 << 29,  /* CLIENT TRACKING ON: tracking.h */

@@ -43,16 +43,20 @@ def redis_replica(primary, redis):
 def reshard(source, target):
     set_in(source, 0, 0, "moved")
     set_in(source, 0, 1, "moved")
-    set_in(source, 1, 1, "left")
-    set_in(source, 15, 1, "left")
+    set_in(source, 1, 1, "kept")
+    set_in(source, 15, 1, "kept")
     check_clean(source)
-    # The tool fails if its last SETSLOT reaches the source before the target's bus message does.
-    tool("reshard", source, "--cluster-from", source.id(), "--cluster-to", target.id(), "--cluster-slots", 2,
-         "--cluster-yes")
-    expect("database 0 on the target", target.call("GET", TAGS[1]), b"moved")
-    within(30, "the loss is logged", lambda: b"Deleting 2 keys outside database 0 from slot 1," in source.lab("log"))
-    expect("the warning", b"Migrating slot 1, which has 2 keys outside database 0" in source.lab("log"), True)
-    expect("a warning about slot 0", b"slot 0," in source.lab("log"), False)
+    source.forget()  # the next connection has sent no SELECT
+    code, output = tool("reshard", source, "--cluster-from", source.id(), "--cluster-to", target.id(), "--cluster-slots", 2,
+                        "--cluster-yes")
+    expect("the tool fails with the cause: " + output[-300:], (code, "keys outside database 0" in output), (1, True))
+    expect("the slot that has only database 0", target.call("GET", TAGS[0]), b"moved")
+    expect("the other slot's keys", [source.pipeline([("SELECT", database), ("GET", TAGS[1])])[1] for database in (1, 15, 0)],
+           [b"kept", b"kept", b"moved"])
+    expect("a client that has sent SELECT", source.call("CLUSTER", "GETKEYSINSLOT", 1, 10), [TAGS[1]])
+    for node in source, target:
+        expect("STABLE", node.call("CLUSTER", "SETSLOT", 1, "STABLE"), b"OK")
+    check_clean(source)
 
 
 def stray_keys(owner, importer, directory):
