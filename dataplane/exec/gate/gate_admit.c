@@ -2,6 +2,7 @@
 #include "gate_private.h"
 #include "hash_slots.h"
 #include "park.h"
+#include "transaction.h"
 
 static const char *refusal_text(enum sync_refusal refusal)
 {
@@ -224,6 +225,20 @@ unsigned gate_admitted_traits(const struct worker *w)
     return refusal ? TRAIT_READS_KEY : TRAITS_SIMPLE;
 }
 
+/* Such a transaction is exempt like its commands. Its CLUSTER RESET would otherwise end the term
+ * that its reply waits for. */
+static bool executes_only_exempt(const struct call *c)
+{
+    const struct transaction *t = c->session->transaction;
+    if (likely_true(!(c->command->flags & CMD_EXEC)) || !(c->session->flags & SESSION_MULTI) ||
+        t->watched || t->command_flags & (CMD_READONLY | CMD_WRITE | CMD_MAY_REPLICATE))
+        return false;
+    for (const struct queued_command *q = t->first; q; q = q->next)
+        if (q->command->reveals != REVEALS_NOTHING)
+            return false;
+    return t->count > 0;
+}
+
 enum gate_verdict gate_admit(const struct call *c, uint32_t flags, const char **error)
 {
     struct worker *w = c->worker;
@@ -231,7 +246,7 @@ enum gate_verdict gate_admit(const struct call *c, uint32_t flags, const char **
     struct reply_source source = gate_source_of(w, c->command);
     if (likely_false(gate_messages_are_behind(w)) && waits_for_messages(c, flags, &source))
         return GATE_LATER;
-    if (source.scope == SCOPE_NOTHING)
+    if (source.scope == SCOPE_NOTHING || executes_only_exempt(c))
         return GATE_RUN;
     if (w->node->cluster && likely_false(!gate_is_current(w, cluster_view_get(w->node->cluster))))
         return GATE_LATER;

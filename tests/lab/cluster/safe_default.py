@@ -330,6 +330,15 @@ def reassigned_in_vain():
         await_value([primary, replica], value)
 
 
+def reset_in_transaction():
+    """Redis's test suite resets its nodes in this way."""
+    _, primary, _ = shard()
+    ok(primary, "FLUSHALL")
+    for command in ("MULTI",), ("CLUSTER", "RESET", "HARD"), ("CLUSTER", "SET-CONFIG-EPOCH", 1):
+        primary.call(*command)
+    expect("EXEC", primary.call("EXEC"), [b"OK", b"OK"])
+
+
 def replaced_shard():
     """The new primary gets the slots before it knows the cluster."""
     cluster, = clusters((3, 0))
@@ -439,5 +448,6 @@ def forced_failover():
 
 run_cases(outdated_replica, all_processes_crash, failed_replica, flapping_replica, unelectable_replica, eviction,
           site_loses_power, no_files, bounded_wait, interrupted_resync, foreign_file, restore_with_restart,
-          reassigned_slot, reassigned_with_old_record, reassigned_concurrently, reassigned_in_vain, replaced_shard,
-          reads_when_down, record_from_before_a_rollback, witnesses_roll_back, upgrade_and_rollback, target_without_replicas, forced_failover)
+          reassigned_slot, reassigned_with_old_record, reassigned_concurrently, reassigned_in_vain, reset_in_transaction,
+          replaced_shard, reads_when_down, record_from_before_a_rollback, witnesses_roll_back, upgrade_and_rollback,
+          target_without_replicas, forced_failover)
