@@ -50,6 +50,7 @@ endif
 # They share one build of the previous release. A node of 0.6.0 without redis-compatibility has level 7.0.
 synchronous = 'redis-compatibility 7.4;sync-replication yes;min-sync-replicas 0;appendfsync always'
 foreach shape, directives : {
+  'packaged': '',
   'shards': 'redis-compatibility 7.4;aof-write-before-reply yes',
   'arbiter': synchronous,
   'sites': 'redis-compatibility 7.4',

@@ -86,9 +86,12 @@ class Node:
     def __repr__(self):
         return "%s:%d" % (self.host, self.port)
 
+    def new_client(self):
+        return Client(self.host, self.port)
+
     def call(self, *args):
         if self.client is None:
-            self.client = Client(self.host, self.port)
+            self.client = self.new_client()
         try:
             return self.client.call(*args)
         except Exception:
@@ -97,7 +100,7 @@ class Node:
 
     def pipeline(self, commands):
         if self.client is None:
-            self.client = Client(self.host, self.port)
+            self.client = self.new_client()
         return self.client.pipeline(commands)
 
     def forget(self):

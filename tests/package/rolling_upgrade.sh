@@ -18,6 +18,12 @@ case $shape in
   arbiter) nodes=3 && export SLOTWIRE_EXTRA_3='cluster-arbiter yes;sync-replication no;appendonly no' ;;
   standby | sites) nodes=4 ;;
   shards) ;;
+  packaged)
+    release_can_be_built || exit 77
+    export PACKAGED_FILE=$root/build-package/$previous_release.conf REDISCLI_AUTH=a-long-random-text
+    mkdir -p "$root/build-package"
+    in_git show "$previous_release:configs/slotwire.conf.in" > "$PACKAGED_FILE"
+    ;;
   *) die "no shape is named $shape" ;;
 esac
 # The old release lacks cluster-bus-port-protected-mode, and the nodes get a secret before the upgrade.

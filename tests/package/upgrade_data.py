@@ -2,7 +2,7 @@
 import contextlib
 
 from tests.lib.cluster import Failed
-from tests.lib.resp import Client, Error
+from tests.lib.resp import Error
 
 SIZES = {0: 1500, 1: 5}  # elements, by database
 YEAR_2100_MS = 4102444800000
@@ -14,7 +14,7 @@ def run(node, tag, database, commands):
     """Returns the replies to commands whose keys start with @, which stands for the hash tag."""
     commands = [("READONLY",), ("SELECT", database)] + [
         [tag + word.encode() if str(word).startswith("@") else word for word in command] for command in commands]
-    with contextlib.closing(Client(node.host)) as client:
+    with contextlib.closing(node.new_client()) as client:
         replies = client.pipeline(commands)
     for command, reply in zip(commands, replies):
         if isinstance(reply, Error):
