@@ -626,7 +626,7 @@ uint64_t cluster_shell_next_us(struct cluster_shell *s)
 static bool shell_build(struct cluster_shell *s, char err[CLUSTER_SHELL_ERROR_SIZE])
 {
     const struct config *config = config_get();
-    s->config_version = config->version;
+    /* config_version stays 0, so that the first round adds the settings that need the record. */
     if (!cluster_settings_from(config, &s->settings, err))
         return false;
     if (!cluster_shell_state_open(s, err))

@@ -7,6 +7,7 @@ import time
 
 from tests.lib import partition
 from tests.lib.cluster import all_agree, expect, key_slot, ok, promote, slot_owners, slot_tags, within
+from tests.lib.cluster_cli import run
 from tests.lib.resp import Client, Error
 from tests.lib.sites import EPOCHS_ONLY, NODES, await_reply, boot, is_primary, run_cases
 from tests.lib.standby import clusters
@@ -130,6 +131,7 @@ def eviction():
     expect("the writes", set(primary.pipeline([["SET", "{b}%d" % n, "x" * 10000] for n in range(800)])), {b"OK"})
     expect("keys were evicted", int(info_fields(primary.call("INFO", "stats"))["evicted_keys"]) > 0, True)
     await_in_sync(primary, 1)
+    run("diagnose", primary)  # it fails for an impaired shard
     ok(primary, "SET", KEY, "outdated")
     expect("DEL", primary.call("DEL", KEY), 1)
     primary.kill()
