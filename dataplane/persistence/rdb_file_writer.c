@@ -15,6 +15,7 @@
 #include "beside.h"
 #include "check.h"
 #include "config.h"
+#include "dir_restore.h"
 #include "dir_sync.h"
 #include "file_mode.h"
 #include "file_write.h"
@@ -45,8 +46,8 @@ struct rdb_writer_thread {
     int place_fd, folder_fd, fd;
     uint64_t unsynced;
     char name[RDB_WRITER_NAME_SIZE], temporary[64];
-    struct aof *aof;                  /* NULL unless dbfilename is saved */
-    char aof_name[2 * AOF_NAME_SIZE]; /* DIRECTORY/NAME, if the AOF covers that file; else empty */
+    struct aof *aof;                                      /* NULL unless dbfilename is saved */
+    char aof_dir[AOF_NAME_SIZE], aof_name[AOF_NAME_SIZE]; /* empty unless the AOF covers the file */
     char error[RDB_WRITER_ERROR_SIZE];
 };
 
@@ -153,8 +154,19 @@ static const char *aof_path(const struct rdb_writer_thread *t, const char *suffi
     return path;
 }
 
+/* Returns the AOF's directory, or -1 if it is missing or another one has taken its place. */
+static int aof_dir_open(const struct rdb_writer_thread *t)
+{
+    int fd = dir_open(t->folder_fd, t->aof_dir);
+    if (fd < 0 ||
+        dir_identity(fd) == atomic_load_explicit(&t->aof->watch.directory, memory_order_relaxed))
+        return fd;
+    close(fd);
+    return -1;
+}
+
 /* A file that this node has not written may be a backup that the operator expects it to load. */
-static void covers_extend(struct rdb_writer_thread *t, uint64_t fingerprint)
+static void covers_extend(struct rdb_writer_thread *t, int aof_fd, uint64_t fingerprint)
 {
     char path[PATH_MAX];
     uint64_t known = atomic_load_explicit(&t->aof->rdb_fingerprint, memory_order_relaxed);
@@ -162,8 +174,8 @@ static void covers_extend(struct rdb_writer_thread *t, uint64_t fingerprint)
     if (known != 0 && found != known && found != AOF_FINGERPRINT_UNKNOWN &&
         !foreign_file_keep(t->folder_fd, t->name))
         fail(t, "can't set aside the file that has its name");
-    else
-        aof_covers_write(t->folder_fd, aof_path(t, AOF_COVERS_SUFFIX, path),
+    else if (aof_fd >= 0)
+        aof_covers_write(aof_fd, aof_path(t, AOF_COVERS_SUFFIX, path),
                          (struct aof_covers){{fingerprint, found}});
 }
 
@@ -177,8 +189,10 @@ static void file_finish(struct rdb_writer_thread *t)
     cancellation_check(t, true);
     uint64_t fingerprint =
         t->aof && !t->error[0] ? aof_rdb_fingerprint(t->folder_fd, t->temporary) : 0;
-    if (!t->error[0] && t->aof_name[0])
-        covers_extend(t, fingerprint);
+    bool is_covered = !t->error[0] && t->aof_name[0];
+    int aof_fd = is_covered ? aof_dir_open(t) : -1;
+    if (is_covered)
+        covers_extend(t, aof_fd, fingerprint);
     if (!t->error[0] && renameat(t->folder_fd, t->temporary, t->folder_fd, t->name) != 0)
         fail(t, "can't rename the temporary file");
     if (!t->error[0] && t->aof)
@@ -186,8 +200,10 @@ static void file_finish(struct rdb_writer_thread *t)
     if (!t->error[0] && !dir_sync(t->folder_fd))
         fail(t, "can't sync the directory");
     /* Without the record of aof_covers.h, the next start compares the times. */
-    if (!t->error[0] && t->aof_name[0])
-        (void)utimensat(t->folder_fd, aof_path(t, "manifest", path), NULL, 0);
+    if (!t->error[0] && aof_fd >= 0)
+        (void)utimensat(aof_fd, aof_path(t, "manifest", path), NULL, 0);
+    if (aof_fd >= 0)
+        close(aof_fd);
     if (t->fd >= 0)
         close(t->fd);
     if (t->error[0] && t->folder_fd >= 0)
@@ -289,9 +305,10 @@ struct rdb_writer_thread *rdb_writer_thread_new(struct worker *w, const struct r
         atomic_store_explicit(&t->aof->rdb_fingerprint, 0, memory_order_relaxed);
     /* Until its first base is complete, an AOF that was turned on has older data. */
     if (aof_is_on(t->aof) &&
-        atomic_load_explicit(&t->aof->whole, memory_order_relaxed) != UINT64_MAX)
-        snprintf(t->aof_name, sizeof(t->aof_name), "%s/%s", w->config->appenddirname,
-                 w->config->appendfilename);
+        atomic_load_explicit(&t->aof->whole, memory_order_relaxed) != UINT64_MAX) {
+        snprintf(t->aof_dir, sizeof(t->aof_dir), "%s", w->config->appenddirname);
+        snprintf(t->aof_name, sizeof(t->aof_name), "%s", w->config->appendfilename);
+    }
     if (stopped(t) || !thread_start(t)) {
         free(t);
         return NULL;
