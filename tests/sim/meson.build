@@ -27,6 +27,7 @@ test('sim/unheard_rival', sim, args: ['--cuts', 'random', '--seed', '700000010']
 test('sim/barred_relay', sim, args: ['--cuts', 'random', '--seed', '49', '--mode', 'auto'], suite: 'sim')
 test('sim/unheard_release', sim, args: ['--cuts', 'random', '--seed', '101075', '--mode', 'auto'], suite: 'sim')
 test('sim/restarted_sibling', sim, args: ['--cuts', 'random', '--seed', '301476', '--mode', 'auto'], suite: 'sim')
+test('sim/move_without_term', sim, args: ['--seed', '501346', '--seconds', '60', '--mode', 'auto'], suite: 'sim')
 test('sim/seized_slot', sim, args: ['--cuts', 'random', '--seed', '100441', '--mode', 'auto'], suite: 'sim')
 test('sim/scenarios', sim, args: ['--scenario', 'all'], suite: 'sim', timeout: 300)
 test('sim/cuts', sim, args: ['--cuts', 'cases', '--every', '97'], suite: 'sim', timeout: 300)

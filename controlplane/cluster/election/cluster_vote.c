@@ -16,6 +16,7 @@
 #include "cluster_eligibility.h"
 #include "numbers.h"
 #include "sync.h"
+#include "sync_ownership.h"
 
 #define VOTE_PAUSE 2 /* node timeouts between two votes for replicas of one failed primary */
 
@@ -50,11 +51,14 @@ static bool sibling_has_data(const struct cluster *c, const struct cluster_node 
 }
 
 /* NULL: none of the claimed slots has an owner with a newer epoch. */
-static const struct cluster_node *newer_owner(const struct cluster *c, const struct bus_header *h)
+static const struct cluster_node *newer_owner(const struct cluster *c,
+                                              const struct cluster_node *candidate,
+                                              const struct bus_header *h)
 {
     for (unsigned slot = 0; (slot = bus_slot_next(h->slots, slot, true)) < SLOTS; slot++) {
         const struct cluster_node *owner = cluster_slot_node(c, slot);
-        if (owner && owner->config_epoch > h->config_epoch)
+        if (owner && owner->config_epoch > h->config_epoch &&
+            !sync_ownership_overrides(c, candidate, owner, slot))
             return owner;
     }
     return NULL;
@@ -257,7 +261,7 @@ void election_on_auth_request(struct cluster *c, struct cluster_node *sender,
     if (vote_repeat(c, sender, h))
         return;
     const char *obstacle = vote_obstacle(c, sender, h);
-    const struct cluster_node *owner = obstacle ? NULL : newer_owner(c, h);
+    const struct cluster_node *owner = obstacle ? NULL : newer_owner(c, sender, h);
     if (owner) {
         obstacle = "it claims slots whose owner has a newer config epoch";
         /* Its primary may have told only us of its last epoch: the next request can have it. */

@@ -151,6 +151,13 @@ bool sync_ownership_bars(struct cluster *c, const struct cluster_node *claimant,
     return true;
 }
 
+bool sync_ownership_overrides(const struct cluster *c, const struct cluster_node *claimant,
+                              const struct cluster_node *owner, unsigned slot)
+{
+    return sync_record_lists(cluster_sync_record(c, claimant->shard_id), slot) &&
+           sync_record_binds(cluster_sync_record(c, owner->shard_id)) && !may_list(c, owner, slot);
+}
+
 void sync_ownership_dispute(struct cluster *c, const struct cluster_node *to, const char *shard,
                             const uint8_t *slots)
 {
@@ -366,6 +373,16 @@ static bool all_are_listed(struct cluster *c)
     return memcmp(c->sync.ownership.wanted, c->sync.lead.stored.slots, BUS_SLOTS_SIZE) == 0;
 }
 
+/* Without a term, this primary cannot unlist a slot, and its successor would take it back. */
+static bool unlisting_is_due(const struct cluster *c)
+{
+    uint8_t leaving[BUS_SLOTS_SIZE];
+    const struct sync_record *own = sync_own_record(c);
+    sync_transfer_moving(c, leaving);
+    return sync_record_binds(own) && (slots_common(own->slots, leaving) < SLOTS ||
+                                      slots_common(own->slots, c->sync.transfer.released) < SLOTS);
+}
+
 void sync_ownership_hold_reply(struct cluster *c, const struct cluster_admin *admin)
 {
     struct cluster_pending *p = c->pending_count ? &c->pending[c->pending_count - 1] : NULL;
@@ -374,7 +391,8 @@ void sync_ownership_hold_reply(struct cluster *c, const struct cluster_admin *ad
         return;
     bool waits = sync_record_is_strict(own)
                      ? slots_owned(c, own->slots, c->self) < c->self->slot_count
-                     : sync_leads(c) && !all_are_listed(c);
+                 : sync_leads(c) ? !all_are_listed(c)
+                                 : unlisting_is_due(c);
     if (waits || sync_transfer_is_blocked(c))
         p->listed_until_us = c->now_us + cluster_timeout_us(c);
 }

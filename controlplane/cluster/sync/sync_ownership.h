@@ -29,6 +29,10 @@ void sync_ownership_view(const struct cluster *c, struct cluster_view *view);
 /* Returns true if the claim for a slot of another node must be ignored. */
 bool sync_ownership_bars(struct cluster *c, const struct cluster_node *claimant, uint64_t epoch,
                          unsigned slot);
+/* Returns true if the records give the slot to the claimant's shard, whatever the epoch of its
+ * owner in this node's table. An owner without a record is never overridden. */
+bool sync_ownership_overrides(const struct cluster *c, const struct cluster_node *claimant,
+                              const struct cluster_node *owner, unsigned slot);
 /* A claim for these slots has been barred. Shows the claimant the records that contradict it. */
 void sync_ownership_object(struct cluster *c, struct cluster_node *claimant, const uint8_t *slots);
 /* Returns true if the claim, which takes a slot of this node, allows deleting its keys. */

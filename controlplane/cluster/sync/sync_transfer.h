@@ -5,6 +5,7 @@
  * Only a shard's own primary removes a slot from its record, so each move needs a majority:
  *
  *  - A slot that is migrating is unlisted, but still served. The target's record can then list it.
+ *    The command fails if the primary cannot store this within the node timeout.
  *  - A command on the owner releases the slot.
  *  - A command on another primary seizes it, if the epochs would give it the slot. That primary
  *    asks the owner to release it. If all members of the owner's shard have failed, the primary

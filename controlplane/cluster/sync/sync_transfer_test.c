@@ -69,6 +69,28 @@ static void a_move_cannot_begin_in_a_minority(void **state)
                 "witnesses have not stored");
 }
 
+/* The restarted primary waits for its replica, which may have more data. */
+static void a_move_without_a_term_fails_and_blocks_no_election(void **state)
+{
+    test_net_crash(net, 3);
+    test_net_crash(net, 0);
+    test_net_data_lost(net, 0);
+    test_net_restart(net, 0);
+    test_net_run(net, 100);
+    OK(1, "setslot %u importing %s", SLOT, id(0));
+    expect_part(test_net_command(net, 0, "setslot %u migrating %s", SLOT, id(1)),
+                "witnesses have not stored");
+    for (unsigned i = 0; i < 3; i++)
+        (void)test_net_command(net, (i + 1) % 3, "setslot %u node %s", SLOT, id(1));
+    test_net_run(net, 2000);
+    test_net_partition(net, 1 << 1 | 1 << 4);
+    test_net_restart(net, 3);
+    AWAIT(8000, answers(3, 0));
+    test_net_run(net, 1000);
+    test_net_partition(net, 0);
+    expect_owner(3);
+}
+
 static void a_deleted_slot_can_be_added_elsewhere(void **state)
 {
     test_net_watch_actions(net, one_server_check, nullptr);
@@ -180,6 +202,7 @@ int main(void)
         TEST(a_migrating_slot_is_served_but_not_listed),
         TEST(a_move_survives_the_failover_of_both_shards),
         TEST(a_move_cannot_begin_in_a_minority),
+        TEST(a_move_without_a_term_fails_and_blocks_no_election),
         TEST(a_deleted_slot_can_be_added_elsewhere),
         TEST(a_greater_epoch_seizes_the_slot),
         TEST(a_seizure_in_a_minority_is_undone),
