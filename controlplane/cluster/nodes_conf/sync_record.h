@@ -55,6 +55,8 @@ struct sync_witnesses {
     char ids[SYNC_WITNESSES_MAX][BUS_NAME_SIZE + 1];
 };
 
+constexpr uint64_t SYNC_OFFSET_OPEN = INT64_MAX; /* beyond the end of any log */
+
 struct sync_record {
     char shard[BUS_NAME_SIZE + 1];
     struct sync_term term; /* not none; term.node is the primary that wrote the record */
@@ -62,8 +64,10 @@ struct sync_record {
     bool on;
     bool closing; /* on, but the next record is off */
     enum sync_mode mode;
-    struct sync_position departed; /* of the primary when it last removed a member */
-    uint32_t minimum;              /* min-sync-replicas, at most SYNC_REPLICAS_MAX */
+    /* A node that is no member can have answered writes up to here: the primary's position when it
+     * last stopped waiting for one, or SYNC_OFFSET_OPEN while a replica joins. */
+    struct sync_position departed;
+    uint32_t minimum; /* min-sync-replicas, at most SYNC_REPLICAS_MAX */
     uint32_t member_count;
     struct sync_member members[SYNC_MEMBERS_MAX]; /* with the primary; each ID once */
     struct sync_witnesses witnesses;              /* not empty */

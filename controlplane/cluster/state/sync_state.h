@@ -59,6 +59,7 @@ struct sync_lead {
     uint64_t drain_version;  /* a manual failover: the view that stops reads; 0: none */
     uint64_t committed_us;   /* a manual failover: when the whole log was committed; 0: not yet */
     bool has_applicant;      /* a replica outside the wait set has a mark to reach */
+    uint64_t admission_us;   /* when an admission last waited for the record; 0: none waits */
     uint32_t replicas_known; /* all replicas of this node at the last LEASE */
     uint64_t lease_sent_us, lease_send_us;
     uint64_t reviewed_us, witnesses_due_us, progress_due_us;

@@ -111,6 +111,24 @@ static bool is_useless(const struct cluster *c, const struct cluster_node *n)
            n != c->election.pause_replica;
 }
 
+/* After a power cut, a joiner may be the only node that still has an answered write. A resume waits
+ * for it only if the record says that a replica was joining. */
+static bool record_expects_joiner(const struct sync_lead *lead)
+{
+    return lead->stored.mode != SYNC_MODE_AUTO ||
+           ((!lead->established || lead->stored.departed.offset == SYNC_OFFSET_OPEN) &&
+            (!lead->proposing || lead->proposal.departed.offset == SYNC_OFFSET_OPEN));
+}
+
+bool sync_replicas_joining(const struct cluster *c)
+{
+    const struct sync_lead *lead = &c->sync.lead;
+    for (uint32_t i = 0; i < lead->replica_count; i++)
+        if (!lead->replicas[i].ready)
+            return true;
+    return lead->admission_us != 0 && c->now_us - lead->admission_us < sync_lease_length_us(c);
+}
+
 struct sync_replica *sync_replica_admit(struct cluster *c, struct cluster_node *n,
                                         uint64_t incarnation)
 {
@@ -122,7 +140,11 @@ struct sync_replica *sync_replica_admit(struct cluster *c, struct cluster_node *
     bool is_harmless = !lead->open || n == c->election.pause_replica;
     if (!has_caught_up(c, &n->sync, incarnation) && !is_harmless)
         return NULL;
-    n->sync.mark_us = n->sync.caught_up_us = 0;
+    if (!record_expects_joiner(lead)) {
+        lead->admission_us = c->now_us;
+        return NULL;
+    }
+    lead->admission_us = n->sync.mark_us = n->sync.caught_up_us = 0;
     struct sync_replica *r = &lead->replicas[lead->replica_count++];
     *r = (struct sync_replica){
         .incarnation = incarnation, .admitted_us = c->now_us, .view_version = c->view_version + 1};

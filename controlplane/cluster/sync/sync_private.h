@@ -115,6 +115,8 @@ struct sync_replica *sync_replica_find(struct cluster *c, const char *id);
 /* A replica outside the wait set has made a promise. Adds and returns it if it has caught up. */
 struct sync_replica *sync_replica_admit(struct cluster *c, struct cluster_node *n,
                                         uint64_t incarnation);
+/* Returns true if replies wait, or are about to wait, for a replica that cannot be listed yet. */
+bool sync_replicas_joining(const struct cluster *c);
 /* Returns how long a replica may take to acknowledge a write. */
 uint64_t sync_replica_timeout_us(const struct cluster *c);
 void sync_replica_leave(struct cluster *c, struct sync_replica *r, const char *reason);

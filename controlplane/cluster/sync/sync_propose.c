@@ -98,7 +98,9 @@ static void record_draft(struct cluster *c, struct sync_record *next)
         if (r->ready && !r->leaving)
             member_add(next, r->id, r->incarnation, r->progress);
     }
-    if (drops_other_node(c, next))
+    if (next->mode == SYNC_MODE_AUTO && sync_replicas_joining(c))
+        next->departed = (struct sync_position){s->term.number, SYNC_OFFSET_OPEN};
+    else if (drops_other_node(c, next) || next->departed.offset == SYNC_OFFSET_OPEN)
         next->departed = (struct sync_position){s->term.number, sync_log_end(c)};
     sync_ownership_draft(c, next);
     witnesses_update(c, next);
@@ -117,7 +119,8 @@ static bool records_differ(const struct sync_record *a, const struct sync_record
 {
     return a->member_count != b->member_count || members_missing(a, b) > 0 ||
            a->minimum != b->minimum || a->closing != b->closing || a->mode != b->mode ||
-           a->former.count != b->former.count || memcmp(a->slots, b->slots, BUS_SLOTS_SIZE) != 0;
+           a->departed.offset != b->departed.offset || a->former.count != b->former.count ||
+           memcmp(a->slots, b->slots, BUS_SLOTS_SIZE) != 0;
 }
 
 /* The draft has the members of the stored record. */

@@ -133,6 +133,26 @@ static void a_former_member_is_awaited_only_by_an_older_copy(void **state)
     }
 }
 
+static void a_joining_replica_is_awaited(void **state)
+{
+    test_net_crash(net, 6);
+    AWAIT(1000, members(0) == 2);
+    test_net_write(net, 0, 200);
+    test_net_views_late(net, 0, 200); /* the replica is listed only after that */
+    test_net_restart(net, 6);
+    AWAIT(3000, test_net_view(net, 0)->sync.replica_count == 2);
+    test_net_write(net, 0, 200);
+    test_net_run(net, 50);
+    assert_int_equal(members(0), 2);
+    power_cut(100, 100, 0);
+    test_net_views_late(net, 0, 0);
+    test_net_restart(net, 0);
+    test_net_restart(net, 3);
+    HOLDS(6000, !is_served());
+    test_net_restart(net, 6);
+    AWAIT(6000, answers(6, 0));
+}
+
 static void a_copy_with_keys_outranks_an_empty_one(void **state)
 {
     power_cut(0, 0, 0);
@@ -191,6 +211,7 @@ int main(void)
         TEST(the_timeout_bounds_that_wait),
         TEST(validity_factor_0_does_not_wait),
         cmocka_unit_test_teardown(a_former_member_is_awaited_only_by_an_older_copy, end),
+        TEST(a_joining_replica_is_awaited),
         TEST(a_copy_with_keys_outranks_an_empty_one),
         TEST(an_empty_primary_spares_a_replica_that_cannot_be_elected),
         TEST(a_restored_backup_counts),
