@@ -83,6 +83,11 @@ static void applicant_review(struct cluster *c, struct sync_peer *peer)
     c->sync.lead.has_applicant |= peer->mark_us != 0;
 }
 
+static bool is_current(const struct cluster *c, const struct sync_peer *peer)
+{
+    return peer->caught_up_us != 0 && c->now_us - peer->caught_up_us < sync_lease_length_us(c);
+}
+
 static bool has_caught_up(struct cluster *c, struct sync_peer *peer, uint64_t incarnation)
 {
     if (peer->incarnation != incarnation)
@@ -90,12 +95,15 @@ static bool has_caught_up(struct cluster *c, struct sync_peer *peer, uint64_t in
     peer->incarnation = incarnation;
     if (c->now_us < peer->join_us)
         return false;
+    /* A mark that is reached causes a LEASE, whose answer must not set the next one at once. */
+    if (is_current(c, peer))
+        return true;
     if (peer->mark_us == 0) {
         peer->mark = sync_log_end(c);
         peer->mark_us = c->now_us;
     }
     applicant_review(c, peer);
-    return peer->caught_up_us != 0 && c->now_us - peer->caught_up_us < sync_lease_length_us(c);
+    return is_current(c, peer);
 }
 
 /* A suspected replica may still answer through a detour, and otherwise times out. */
