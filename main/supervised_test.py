@@ -9,6 +9,16 @@ import sys
 import tempfile
 
 
+def populate(path: str) -> None:
+    """A save is reported only if a tick falls into it, so it must take a while."""
+    value = os.urandom(1 << 20)
+    with socket.socket(socket.AF_UNIX) as client:
+        client.connect(path)
+        for key in range(64):
+            client.sendall(b"*3\r\n$3\r\nSET\r\n$2\r\n%02d\r\n$%d\r\n%b\r\n" % (key, len(value), value))
+            assert client.recv(64) == b"+OK\r\n"
+
+
 def main() -> int:
     with tempfile.TemporaryDirectory() as directory, \
             socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as systemd:
@@ -19,12 +29,14 @@ def main() -> int:
         node = subprocess.Popen(
             [sys.argv[1], "--nic", f"memif:{directory}/memif,server", "--ip", "10.77.0.1/24", "--hugepages", "no",
              "--packet-buffers", "4096", "--dir", directory, "--logfile", directory + "/log", "--save", "3600 1",
-             "--supervised", "auto", "--daemonize", "yes", "--pidfile", "/no/such/directory/pid"],
+             "--supervised", "auto", "--daemonize", "yes", "--pidfile", "/no/such/directory/pid",
+             "--unixsocket", directory + "/socket"],
             env=dict(os.environ, NOTIFY_SOCKET=notify), stdout=subprocess.DEVNULL)
         try:
             message = ""
             while "READY=1" not in message:
                 message = systemd.recv(4096).decode()
+            populate(directory + "/socket")
             # The final save fails, because a directory has the file's name: the node keeps running.
             os.mkdir(directory + "/dump.rdb")
             systemd.settimeout(1)

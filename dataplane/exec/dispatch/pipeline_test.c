@@ -372,7 +372,7 @@ static void fast_paths_can_be_turned_off(void **state)
 static void a_new_session_flag_turns_fast_paths_off(void **state)
 {
     struct session *s = client->stream->stream.user;
-    const uint32_t unlisted = 1 << 27; /* not assigned to a flag */
+    const uint32_t unlisted = 1 << 4; /* not assigned to a flag */
     s->flags |= unlisted;
     assert_int_equal(issued_traits(), 0);
     s->flags &= ~unlisted;

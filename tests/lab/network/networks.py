@@ -185,6 +185,8 @@ def cluster(capture):
     assert any((b - a) % 2**32 > 2**31 or a == b for a, b in zip(sent, sent[1:])), "no retransmission"
     assert any(s.dport == 6379 and s.flags == ACK and s.length == 0 for s in backend), "no pure ACK"
 
+    # The lost segments may have delayed the replica enough to remove it from the in-sync set.
+    until("the replica can be elected", lambda: "sync_replication_replicas:1" in cli(1, "info", "replication"))
     nodes[1].kill()
     until("the replica takes over", lambda: cli("10.88.0.2", "get", "big").endswith(" 10.88.0.4:6379"))
     until("and serves the value", lambda: cli("10.88.0.2", "-c", "get", "big").endswith(BIG))
