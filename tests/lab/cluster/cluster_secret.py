@@ -80,6 +80,8 @@ def test_both_sides_report(one, other):
     before = [number(node, "bus_auth_failures") for node in (one, other)]
     ok(one, "CLUSTER", "MEET", other.host, 6379)
     within(10, "the nodes meet", lambda: len(table(one)) == len(table(other)) == 2)
+    # A link that ends before its first reply looks like a rejection.
+    within(10, "their handshake is complete", lambda: b"handshake" not in one.call("CLUSTER", "NODES"))
     other.kill()
     time.sleep(3)
     expect("failures with a peer that matches or is down", number(one, "bus_auth_failures"), before[0])

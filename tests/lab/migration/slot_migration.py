@@ -210,6 +210,9 @@ def source_restarts(source, target):
     expect("CONFIG SET", source.replica.call("CONFIG", "SET", "cluster-replica-no-failover", "yes"), b"OK")
     within(60, "the primary knows that", lambda: b"nofailover" in source.primary.call("CLUSTER", "NODES"))
     expect("CLUSTER VOTERS SET", source.primary.call("CLUSTER", "VOTERS", "SET", *voters), b"OK")
+    for shard in source, target:  # a primary refuses a migration until it has its first term
+        within(60, "the shard has a record",
+               lambda: b"sync_replication_state:serving" in shard.primary.call("INFO", "replication"))
     with held_in_handover(source, target):
         source.primary.kill()
         source.primary.start()
