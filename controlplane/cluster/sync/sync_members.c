@@ -95,7 +95,7 @@ static bool has_caught_up(struct cluster *c, struct sync_peer *peer, uint64_t in
     peer->incarnation = incarnation;
     if (c->now_us < peer->join_us)
         return false;
-    /* A mark that is reached causes a LEASE, whose answer must not set the next one at once. */
+    /* Catching up triggers a LEASE. Measuring again at each reply would send them in a loop. */
     if (is_current(c, peer))
         return true;
     if (peer->mark_us == 0) {
