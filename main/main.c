@@ -403,7 +403,7 @@ static void on_loaded(void *arg, const struct rdb_load_info *info)
     const struct control_data data = {
         .replid = info->repl_id,
         .offset = info->repl_offset,
-        .offset_least = run->aof.begun ? boot_aof_offset_least(&run->aof) : 1,
+        .history = info->history,
         .is_snapshot = !run->aof.begun || run->aof.only_seed};
     loading_end(run, &data);
     ready(run);

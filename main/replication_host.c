@@ -1,4 +1,5 @@
 #include "replication_host.h"
+#include "config.h"
 #include "control.h"
 #include "dual_channel.h"
 #include "export.h"
@@ -25,7 +26,10 @@ static struct primary_log log_range(void *arg)
     return (struct primary_log){.on = repl_log_on(log) || follows,
                                 .exporting = exports > 0,
                                 .start = repl_log_start(log),
-                                .end = repl_log_end(log)};
+                                .end = repl_log_end(log),
+                                .restarts = repl_log_restarts(log),
+                                .written = repl_log_written(log),
+                                .changes = rdb_changes_ever(&machine->node)};
 }
 
 static bool log_open(void *arg, struct chain_reader *r, uint64_t offset)
@@ -108,6 +112,7 @@ struct repl_host replication_host_make(struct machine *machine)
     machine->node.replica_seat_run = control_replica_seat;
     return (struct repl_host){.arg = machine,
                               .shared = &machine->node.repl,
+                              .can_resume_after_crash = !config_get()->cluster_enabled,
                               .log = log_range,
                               .log_open = log_open,
                               .log_append = log_append,

@@ -32,7 +32,7 @@ for field in bytes sequencer sender writer; do
   [[ $out =~ log_$field=[0.]*[1-9] ]] || { echo "FAIL: --replica --aof reports no log_$field: $out"; failed=1; }
 done
 grep -qrw SET "$dir" || { echo "FAIL: --aof has written no SET"; failed=1; }
-out=$(LC_ALL=C sed '/^#SUM:/d' "$dir"/*/*.incr.aof | timeout 60 "$engine" --lcores 2 --primary) || out="status $?"
+out=$(LC_ALL=C sed -E '/^#(SUM|HISTORY|RESUME)/d' "$dir"/*/*.incr.aof | timeout 60 "$engine" --lcores 2 --primary) || out="status $?"
 [[ $out =~ log_receiver=[0.]*[1-9] ]] || { echo "FAIL: --primary reports no log_receiver: $out"; failed=1; }
 # --apart starts one node per lcore, even if the nodes have to share a CPU.
 apart=$(cd "$root" &&

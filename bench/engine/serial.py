@@ -43,7 +43,8 @@ def receiver_ns(binary: str, aof: Path, start: int) -> float:
     """Sends the AOF from that offset on to a replica, which must not fall back to serial apply on a busy machine."""
     with aof.open("rb") as file, tempfile.TemporaryFile(dir=aof.parent) as stream:
         file.seek(start)
-        stream.writelines(line for line in file if not line.startswith(b"#SUM:"))  # a replication stream has no checksums
+        # A replication stream has no annotations.
+        stream.writelines(line for line in file if not line.startswith((b"#SUM:", b"#HISTORY", b"#RESUME:")))
         stream.seek(0)
         lines = subprocess.check_output([binary, "--cluster", "--lcores", "2", "--primary"], stdin=stream, text=True,
                                         env={**os.environ, "SLOTWIRE_APPLY_FORCE": "1"})

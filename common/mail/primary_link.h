@@ -17,6 +17,7 @@
 #include "replication_shared.h"
 
 #define PRIMARY_WHY_SIZE 256
+constexpr size_t DISCARDED_NAME_SIZE = 24;
 
 /* The values of repl-diskless-load. */
 enum repl_load_mode { REPL_LOAD_DISABLED, REPL_LOAD_ON_EMPTY_DB, REPL_LOAD_SWAPDB };
@@ -32,10 +33,12 @@ struct primary_link {
     struct mail end;      /* control -> lcore */
     struct mail released; /* lcore -> control */
     struct mailbox *control, *lcore;
-    bool cautious; /* nobody has asked for it: a payload that is nearly empty beside ours is refused
-                    */
-    uint64_t restored_offset; /* with cautious: a lower bound for our data's offset */
-    bool full;                /* a payload comes first */
+    bool full; /* a payload comes first */
+    /* With full. No operator or failover has ordered it, so it is refused if it lacks writes. */
+    bool cautious;
+    struct copy_history history; /* with full: of the node's data, so the payload's after synced */
+    char
+        discarded_file[DISCARDED_NAME_SIZE]; /* with full: keeps such writes; empty: nothing does */
     /* The replica has announced slotwire-stream. The payload is loaded while it arrives, and may
      * end at a later offset than the announced one: the lcore updates offset before synced. */
     bool direct;
@@ -54,8 +57,9 @@ struct primary_link {
     uint64_t offset;               /* bytes that led to the first of the stream */
     bool emptied;  /* with gone and released: our data went before that of the payload was there */
     bool finished; /* with gone: its sender had no more, and what was whole is applied */
-    uint64_t applied; /* with released: bytes that led there, from offset on */
-    bool stuck;       /* with gone: it would end so again, an operator must look */
+    uint64_t applied;  /* with released: bytes that led there, from offset on */
+    uint16_t database; /* with released: that the stream has selected there */
+    bool stuck;        /* with gone: it would end so again, an operator must look */
     bool lost;   /* with gone: another link needs all data, of which the primary makes a payload */
     bool spoilt; /* with lost: some commands after the offset have been applied */
     /* With released: the same, for a command that failed after the link had begun to end. */

@@ -5,6 +5,9 @@
 #include "numbers.h"
 
 #define ANNOTATION "#COPY"
+#define HISTORY "#HISTORY"
+#define RESUME "#RESUME"
+#define LOCAL "#LOCAL"
 
 bool copy_position_parse(struct slice text, struct copy_position *position)
 {
@@ -35,22 +38,98 @@ struct slice copy_annotation_print(struct copy_position position, char text[COPY
     return slice_str(text);
 }
 
+struct slice history_annotation_print(const struct copy_history *history, bool is_resumable,
+                                      char text[HISTORY_ANNOTATION_SIZE])
+{
+    char printed[HISTORY_TEXT_SIZE];
+    if (history->count == 0)
+        return slice_str(HISTORY_ANNOTATION_END);
+    (void)copy_history_print(history, printed);
+    (void)snprintf(text, HISTORY_ANNOTATION_SIZE, "%s:%s\r\n", is_resumable ? RESUME : HISTORY,
+                   printed);
+    return slice_str(text);
+}
+
+struct slice local_annotation_print(size_t len, char text[COPY_TEXT_SIZE])
+{
+    (void)snprintf(text, COPY_TEXT_SIZE, LOCAL ":%zu\r\n", len);
+    return slice_str(text);
+}
+
+static void history_forget(struct copy_cursor *cursor)
+{
+    cursor->history.count = 0;
+    cursor->history_advances = cursor->is_resumable = false;
+}
+
 void copy_cursor_advance(struct copy_cursor *cursor, uint64_t file_offset)
 {
-    if (cursor->advances)
-        cursor->position.offset += file_offset - cursor->file_offset;
+    uint64_t bytes = file_offset - cursor->file_offset;
+    /* The cursor has passed annotations of a transaction that the file does not complete. */
+    bool retreats = file_offset < cursor->file_offset;
+    uint64_t local = bytes < cursor->local_bytes ? bytes : cursor->local_bytes;
     cursor->file_offset = file_offset;
+    cursor->local_bytes -= local;
+    bytes -= local;
+    if (cursor->advances)
+        cursor->position.offset += bytes;
+    if (retreats || (bytes > 0 && !cursor->history_advances))
+        history_forget(cursor);
+    if (cursor->history_advances) {
+        cursor->history.branches[0].end += bytes;
+        cursor->history_bytes += bytes;
+    }
+}
+
+/* Returns false if the line does not begin with that text. */
+static bool value_find(struct slice line, const char *head, struct slice *value)
+{
+    size_t len = strlen(head);
+    if (line.len <= len || memcmp(line.data, head, len) != 0)
+        return false;
+    *value = slice_from(line.data + len, line.len - len);
+    return true;
+}
+
+static void history_take(struct copy_cursor *cursor, struct slice text, bool is_resumable)
+{
+    cursor->history = copy_history_parse(text);
+    cursor->history_advances = cursor->history.count > 0;
+    cursor->is_resumable = is_resumable && cursor->history_advances;
+    cursor->history_file_offset = cursor->file_offset;
+    cursor->history_bytes = cursor->local_bytes = 0;
 }
 
 void copy_cursor_annotate(struct copy_cursor *cursor, struct slice line, uint64_t file_offset)
 {
-    const size_t head_len = strlen(ANNOTATION ":");
+    struct slice value;
     cursor->file_offset = file_offset;
     if (slice_equal(line, slice_str(ANNOTATION)))
         cursor->advances = false;
-    else if (line.len > head_len && memcmp(line.data, ANNOTATION ":", head_len) == 0)
-        cursor->advances = copy_position_parse(
-            slice_from(line.data + head_len, line.len - head_len), &cursor->position);
+    else if (value_find(line, ANNOTATION ":", &value))
+        cursor->advances = copy_position_parse(value, &cursor->position);
+    else if (slice_equal(line, slice_str(HISTORY)))
+        cursor->history_advances = cursor->is_resumable = false;
+    else if (value_find(line, HISTORY ":", &value))
+        history_take(cursor, value, false);
+    else if (value_find(line, RESUME ":", &value))
+        history_take(cursor, value, true);
+    else if (value_find(line, LOCAL ":", &value) && !parse_u64(value, &cursor->local_bytes))
+        history_forget(cursor);
+}
+
+void copy_cursor_rewind(struct copy_cursor *cursor)
+{
+    *cursor = (struct copy_cursor){.position = cursor->position, .history = cursor->history};
+}
+
+void copy_cursor_finish(struct copy_cursor *cursor, uint64_t heartbeat_bytes, uint64_t foreign_end)
+{
+    struct history_branch *newest = &cursor->history.branches[0];
+    if (foreign_end > cursor->history_file_offset)
+        history_forget(cursor);
+    else if (cursor->history_bytes > heartbeat_bytes)
+        newest->written = newest->end - heartbeat_bytes;
 }
 
 void copy_tracker_fix(struct copy_tracker *tracker, struct copy_position position)

@@ -1,4 +1,5 @@
 #include "replication_shared.h"
+#include <string.h>
 #include "log_output.h"
 #include "check.h"
 #include "keyhash.h"
@@ -119,4 +120,9 @@ const char *repl_failover_state_name(enum repl_failover_state state)
     static const char *const names[] = {"no-failover", "waiting-for-sync", "failover-in-progress"};
     CHECK(state < count_of(names));
     return names[state];
+}
+
+bool repl_id_valid(const char *id)
+{
+    return strlen(id) == REPL_ID_SIZE && strspn(id, "0123456789abcdef") == REPL_ID_SIZE;
 }

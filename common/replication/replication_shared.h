@@ -19,6 +19,7 @@
 #include <stddef.h>
 #include <stdint.h>
 #include "copy_position.h"
+#include "live_history.h"
 
 #define REPL_ID_SIZE 40
 #define REPL_ID_NONE "0000000000000000000000000000000000000000"
@@ -115,6 +116,7 @@ struct repl_shared {
     _Atomic(uint32_t) waiting_psync; /* RDB channels without their main channel; w: control */
     struct repl_incoming incoming;
     struct copy_tracker copy;
+    struct live_history history;
     struct repl_replica replicas[REPL_REPLICAS_MAX];
 };
 
@@ -151,6 +153,9 @@ unsigned repl_replicas_good(struct repl_shared *shared, uint64_t now_us, uint64_
 /* Returns how old the data of a replica may be, or REPL_LAG_UNKNOWN while it is no copy of the
  * current primary's. Returns 0 on a primary. */
 uint64_t repl_lag_ms(struct repl_shared *shared, uint64_t now_us);
+
+/* 40 characters of [0-9a-f], nothing else. */
+bool repl_id_valid(const char *id);
 
 /* The words of ROLE and INFO. */
 const char *repl_link_state_name(enum repl_link_state state);

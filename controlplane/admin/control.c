@@ -267,6 +267,8 @@ void control_loads_anew(struct control *c)
 
 void control_restores(struct control *c)
 {
+    if (c->server.replication != NULL)
+        repl_shell_restores(c->server.replication);
     if (c->server.cluster != NULL)
         cluster_shell_restores(c->server.cluster);
 }
@@ -291,10 +293,8 @@ bool control_loaded(struct control *c, const struct control_data *data)
     struct repl_shell *replication = c->server.replication;
     if (c->server.ending)
         return false;
-    if (replication != NULL) {
-        repl_shell_restored_at(replication, data->offset_least);
-        repl_shell_loaded(replication, data->replid, data->offset);
-    }
+    if (replication != NULL)
+        repl_shell_loaded(replication, data->replid, data->offset, &data->history);
     if (replication != NULL && data->is_snapshot)
         repl_shell_snapshot_loaded(replication);
     if (c->server.cluster != NULL)

@@ -10,6 +10,7 @@
 #include "admin_mail.h"
 #include "capture.h"
 #include "control_end.h"
+#include "copy_history.h"
 #include "link_mail.h"
 #include "mailbox.h"
 
@@ -115,9 +116,9 @@ void control_restores(struct control *c);
 bool control_has_other_copy(const struct control *c);
 /* What the loaded files say about the data. */
 struct control_data {
-    const char *replid;    /* its replication history; "": unknown */
-    int64_t offset;        /* in that history; -1: unknown */
-    uint64_t offset_least; /* a lower bound for the offset, also where that is unknown */
+    const char *replid; /* its position for PSYNC; "": unknown */
+    int64_t offset;     /* the same; -1: unknown */
+    struct copy_history history;
     bool is_snapshot;      /* it comes from an RDB file alone, so later writes may be missing */
 };
 /* On the control thread: loading has finished. Returns true if clients may now be served, and false

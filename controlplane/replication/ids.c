@@ -7,7 +7,7 @@ static void id_set(char to[REPL_ID_SIZE + 1], const char *from)
     to[REPL_ID_SIZE] = '\0';
 }
 
-static void id_make(char to[REPL_ID_SIZE + 1], struct rng *rng)
+void repl_id_make(char to[REPL_ID_SIZE + 1], struct rng *rng)
 {
     for (unsigned i = 0; i < REPL_ID_SIZE; i++)
         to[i] = "0123456789abcdef"[rng_below(rng, 16)];
@@ -26,14 +26,9 @@ static void second_keep(struct repl_ids *ids, uint64_t end)
     ids->second_offset = (int64_t)end + 1;
 }
 
-bool repl_id_valid(const char *id)
-{
-    return strlen(id) == REPL_ID_SIZE && strspn(id, "0123456789abcdef") == REPL_ID_SIZE;
-}
-
 void repl_ids_renew(struct repl_ids *ids, struct rng *rng)
 {
-    id_make(ids->replid, rng);
+    repl_id_make(ids->replid, rng);
     second_clear(ids);
     ids->unheard = true;
 }
@@ -41,7 +36,7 @@ void repl_ids_renew(struct repl_ids *ids, struct rng *rng)
 void repl_ids_shift(struct repl_ids *ids, struct rng *rng, uint64_t end)
 {
     second_keep(ids, end);
-    id_make(ids->replid, rng);
+    repl_id_make(ids->replid, rng);
     ids->unheard = true;
 }
 

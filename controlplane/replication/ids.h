@@ -17,8 +17,8 @@ struct repl_ids {
     bool unheard;                   /* replid was made here, and nobody was told */
 };
 
-/* 40 characters of [0-9a-f], nothing else. */
-bool repl_id_valid(const char *id);
+/* Stores a random ID. */
+void repl_id_make(char to[REPL_ID_SIZE + 1], struct rng *rng);
 /* A history of its own, with nothing before it: at start, and where writes were not recorded. */
 void repl_ids_renew(struct repl_ids *ids, struct rng *rng);
 /* Promotion: writes from now on are a new history; end bytes are common with the old one. */

@@ -34,6 +34,7 @@ struct primary_log {
     bool on;
     bool exporting; /* a slot migration reads it */
     uint64_t start, end;
+    uint64_t restarts, written, changes; /* as in struct history_point */
 };
 
 enum primary_event_kind {

@@ -3,6 +3,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 #include "aof_frame.h"
+#include "heartbeats.h"
 #include "site_record_log.h"
 
 #define TAIL_MAX_BYTES (2 * SITE_HEARTBEATS_MAX_BYTES)
@@ -28,14 +29,8 @@ static size_t last_stamp_len(struct slice bytes, const char *replid)
 /* The same for any heartbeat. A primary with replicas logs the plain ones between its stamps. */
 static size_t last_heartbeat_len(struct slice bytes, const char *replid)
 {
-    static const char *const plain[] = {"*1\r\n$4\r\nPING\r\n",
-                                        "*3\r\n$8\r\nREPLCONF\r\n$6\r\nGETACK\r\n$1\r\n*\r\n"};
-    for (size_t i = 0; i < count_of(plain); i++) {
-        size_t len = strlen(plain[i]);
-        if (len <= bytes.len && memcmp(bytes.data + bytes.len - len, plain[i], len) == 0)
-            return len;
-    }
-    return last_stamp_len(bytes, replid);
+    size_t len = heartbeat_last_len(bytes);
+    return len > 0 ? len : last_stamp_len(bytes, replid);
 }
 
 /* The same for the header of a frame, which is no part of the replication stream. */

@@ -182,7 +182,8 @@ static void rdb_cover(const struct boot_aof *b)
 static void on_started(struct mail *mail, void *control)
 {
     struct boot_aof *b = container_from(mail, struct boot_aof, mail);
-    struct rdb_load_info info = {.repl_offset = -1, .repl_database = -1};
+    struct rdb_load_info info = {
+        .repl_offset = -1, .repl_database = -1, .history = b->cursor.history};
     if (!b->ok) {
         fail(b, aof_of(b)->name,
              "cannot open the file for appending or start the AOF writer thread");
@@ -384,6 +385,16 @@ static bool file_finish(struct boot_aof *b, const struct aof_file *file)
     return false;
 }
 
+static void history_finish(struct boot_aof *b)
+{
+    struct text heartbeats = {0};
+    copy_cursor_advance(&b->cursor, b->link.applied);
+    if (b->next == aof_of(b)->manifest.count)
+        heartbeats = aof_stamps_read(aof_of(b), &(struct aof_resume){.offset = UINT64_MAX});
+    copy_cursor_finish(&b->cursor, heartbeats.len, b->frames.unchecked_end);
+    free(heartbeats.data);
+}
+
 static void on_released(struct mail *mail, void *control)
 {
     struct boot_aof *b = container_from(mail, struct boot_aof, link.released);
@@ -393,8 +404,7 @@ static void on_released(struct mail *mail, void *control)
     if (applied) {
         b->from = 0;
         b->applied += b->link.applied;
-        b->header_bytes += b->frames.header_bytes;
-        copy_cursor_advance(&b->cursor, b->link.applied);
+        history_finish(b);
         file_next(b);
     }
 }
@@ -449,6 +459,8 @@ static void file_next(struct boot_aof *b)
         if (!b->again)
             rdb_cover(b);
         b->resume = b->again ? (struct aof_resume){0} : aof_resume_take(aof_of(b));
+        if (!b->again && b->resume.replid[0] == '\0')
+            b->resume = aof_resume_after_crash(aof_of(b), &b->cursor, b->link.database);
         b->mail.run = start_run;
         mail_post(lcore_mail(b), &b->mail);
         return;
@@ -458,7 +470,7 @@ static void file_next(struct boot_aof *b)
         fail(b, file->name, strerror(errno));
         return;
     }
-    b->cursor = (struct copy_cursor){.position = b->cursor.position};
+    copy_cursor_rewind(&b->cursor);
     b->link = (struct primary_link){.file = true,
                                     .cursor = &b->cursor,
                                     .foreign_file = b->is_foreign,
@@ -493,7 +505,9 @@ static void on_base(void *arg, const struct rdb_load_info *info)
     if (!rdb_load_is_own(info))
         foreign_rules_select(b, !info->is_aof_base && b->base.size == b->base.end);
     b->cursor.position = info->copy;
-    b->base_offset = info->repl_offset > 0 ? (uint64_t)info->repl_offset : 0;
+    b->cursor.history = info->history;
+    if (info->repl_offset >= 0 && repl_id_valid(info->repl_id))
+        history_end_at(&b->cursor.history, info->repl_id, (uint64_t)info->repl_offset);
     b->only_seed =
         file_at(b, 0)->seq == 1 && b->base.size == b->base.end && aof_is_empty(aof_of(b), 1);
     if (!b->only_seed) {
@@ -604,15 +618,6 @@ void boot_aof_again(struct boot_aof *b)
         fail(b, config_get()->appendfilename, error);
     else if (!files_begin(b) && !b->ended)
         on_no_base(b);
-}
-
-/* Two fifths of the commands' bytes count, because the files also have text that the primary did
- * not send: a SELECT at the start of each, and at worst a timestamp before each PING. */
-uint64_t boot_aof_offset_least(const struct boot_aof *b)
-{
-    uint64_t bytes = b->applied > b->header_bytes ? b->applied - b->header_bytes : 0;
-    uint64_t offset = b->base_offset + bytes / 5 * 2;
-    return offset > 0 ? offset : 1;
 }
 
 bool boot_aof_goes_on(const struct boot_aof *b)

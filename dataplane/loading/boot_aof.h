@@ -36,7 +36,6 @@ struct boot_aof {
     size_t size;
     uint64_t read_at, zeros_at; /* file offsets of the next read and of the trailing zeros */
     struct aof_reader frames;
-    uint64_t header_bytes; /* of the frames of the files that have been applied */
 
     struct {
         const char *name; /* of the file; NULL: no checksum is wrong */
@@ -48,8 +47,8 @@ struct boot_aof {
     size_t next;   /* index into the manifest's files */
     uint64_t from; /* file offset of the first command, after any RDB part */
     uint64_t start_us, progress_due_us;
-    uint64_t base_offset, applied; /* the base's replication offset; bytes of commands after it */
-    bool only_seed;                /* the AOF is only its first base, a copy of dbfilename */
+    uint64_t applied; /* bytes of commands after the base */
+    bool only_seed;   /* the AOF is only its first base, a copy of dbfilename */
     struct aof_resume resume;
     struct copy_cursor cursor;
     bool begun, ended, ok;
@@ -66,6 +65,3 @@ void boot_aof_again(struct boot_aof *b);
 /* Call regularly. After a wrong checksum, a cluster primary waits briefly to become a replica. */
 void boot_aof_tick(struct boot_aof *b, uint64_t now_us);
 bool boot_aof_goes_on(const struct boot_aof *b);
-/* Returns a lower bound, at least 1, for the offset that this replica's primary had reached when
- * the files were written. Valid after loaded(). */
-uint64_t boot_aof_offset_least(const struct boot_aof *b);

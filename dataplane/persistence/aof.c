@@ -291,10 +291,11 @@ static bool copy_step(struct aof *a, uint64_t max)
         return true;
     }
     uint64_t labelled = aof_label_limit(a);
-    if (part.len == 0)
-        return false; /* what follows is for the next file */
-    uint64_t stamped = aof_timestamp_limit(a);
-    return log_append(a, max, labelled < stamped ? labelled : stamped);
+    /* Without bytes, what follows is for the next file. */
+    uint64_t stamped = part.len > 0 ? aof_timestamp_limit(a) : 0;
+    uint64_t traced = aof_history_limit(a, stamped > 0);
+    uint64_t limit = labelled < stamped ? labelled : stamped;
+    return stamped > 0 && log_append(a, max, traced < limit ? traced : limit);
 }
 
 uint64_t aof_copy(struct aof *a, uint64_t max)
@@ -392,6 +393,7 @@ static void *thread_main(void *arg)
         if (!stop)
             thread_rest(a, some);
     }
+    aof_history_close(a);
     aof_sync_now(a);
     aof_syncers_stop(&a->syncers);
     aof_resume_write(a);
@@ -462,6 +464,7 @@ bool aof_start(struct aof *a, struct node *node, const struct copy_cursor *loade
     a->stamp = (struct aof_stamp){.log = log, .restarts = repl_log_restarts(log), .end = end};
     copy_tracker_fix(&node->repl.copy, loaded->position);
     aof_label_begin(a, &node->repl.copy, loaded->advances);
+    aof_history_begin(a, node, loaded);
     a->turn.state = AOF_SWITCH_ON;
     return thread_start(a);
 }

@@ -65,6 +65,15 @@ struct aof_label {
     uint64_t due, due_at; /* unless equal to `written`: the next label, and its offset in the log */
 };
 
+/* See aof_history.c. */
+struct aof_lineage {
+    struct node *node;
+    uint64_t version;     /* 1 + that of the live history in the last annotation; 0: one is due */
+    uint64_t next_branch; /* the offset in the log at which the next one is due */
+    bool is_new_file;     /* it follows a cut, and has no such annotation yet */
+    bool advances, is_resumable; /* as in struct copy_cursor, at the end of the file */
+};
+
 /* See aof_watch.h. The AOF thread writes all fields except `requested`. */
 struct aof_watch {
     char home[PATH_MAX]; /* where a start looks for the open directory; absolute; empty: unknown */
@@ -130,6 +139,7 @@ struct aof {
     uint64_t allocated_size; /* of the last increment, by fallocate() */
     struct aof_stamp stamp;
     struct aof_label label;
+    struct aof_lineage lineage;
     struct aof_syncers syncers;
     uint64_t syncing_size; /* where the newest of their syncs ends */
     uint64_t sync_took_us; /* a moving average */
@@ -243,10 +253,10 @@ struct aof_cut {
     struct chain_reader log;
     uint64_t restarts, history; /* repl_log_restarts() and aof_history() */
     uint16_t database;          /* that the stream has selected */
-    const struct copy_tracker *tracker;
+    struct node *node;
 };
 /* In a write barrier: returns the end of the log, with an open reader. */
-struct aof_cut aof_cut_here(const struct node *node, uint64_t log_end);
+struct aof_cut aof_cut_here(struct node *node, uint64_t log_end);
 /* In that barrier: the rest of the log goes to a new incremental file. Takes the reader. */
 void aof_cut(struct aof *a, const struct aof_cut *cut);
 enum aof_outcome { AOF_REWRITTEN, AOF_GIVEN_UP, AOF_FAILED };

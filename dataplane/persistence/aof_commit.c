@@ -113,13 +113,18 @@ void aof_listen(struct worker *w)
     atomic_thread_fence(memory_order_seq_cst);
 }
 
-uint64_t aof_durable_await(struct worker *w, uint64_t offset)
+uint64_t aof_await(struct worker *w, enum aof_hold hold, uint64_t offset)
 {
-    if (likely_true(aof_durable(w->node) >= offset))
+    if (likely_true(aof_committed(w->node, hold) >= offset))
         return offset;
     aof_listen(w);
-    uint64_t durable = aof_durable(w->node);
-    return durable < offset ? durable : offset;
+    uint64_t committed = aof_committed(w->node, hold);
+    return committed < offset ? committed : offset;
+}
+
+uint64_t aof_durable_await(struct worker *w, uint64_t offset)
+{
+    return config_aof_hold() == AOF_HOLD_SYNCED ? aof_await(w, AOF_HOLD_SYNCED, offset) : offset;
 }
 
 void aof_listener_remove(const struct worker *w)

@@ -60,8 +60,10 @@ void aof_hold_lift(const struct worker *w);
 void aof_hold_restore(const struct worker *w);
 /* Wakes this lcore once, at the AOF's next progress. Read the offset after this call. */
 void aof_listen(struct worker *w);
-/* Returns the lesser of offset and aof_durable(). If that is less than offset, the lcore is woken
+/* Returns the lesser of offset and aof_committed(). If that is less than offset, the lcore is woken
  * when it has grown. */
+uint64_t aof_await(struct worker *w, enum aof_hold hold, uint64_t offset);
+/* The same for aof_durable(). */
 uint64_t aof_durable_await(struct worker *w, uint64_t offset);
 /* Call it before the worker is freed. */
 void aof_listener_remove(const struct worker *w);

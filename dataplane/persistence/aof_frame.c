@@ -130,6 +130,8 @@ bool aof_reader_feed(struct aof_reader *r, struct slice bytes)
         case AOF_READER_DAMAGED:
             return false;
         }
+        if (r->state == AOF_READER_UNCHECKED)
+            r->unchecked_end = r->offset;
     }
     return r->state != AOF_READER_DAMAGED;
 }

@@ -46,6 +46,7 @@ struct aof_reader {
     struct aof_frame frame; /* the last one that has begun; if damaged, the one that is */
     uint64_t body_offset;   /* of that frame */
     uint64_t header_bytes;  /* of all frames */
+    uint64_t unchecked_end; /* of the last bytes outside the frames */
     /* Private to aof_frame.c. */
     uint32_t crc;
     bool follows_frame;

@@ -16,12 +16,15 @@ struct aof_note {
 
 static struct aof_note *note_new(struct slice text)
 {
-    struct aof_note *note = calloc(1, sizeof(*note) + text.len);
+    char line[COPY_TEXT_SIZE];
+    const struct slice annotation = local_annotation_print(text.len, line);
+    struct aof_note *note = calloc(1, sizeof(*note) + annotation.len + text.len);
     if (!note)
         return NULL;
-    note->len = text.len;
+    note->len = annotation.len + text.len;
+    memcpy(note->text, annotation.data, annotation.len);
     if (text.len > 0)
-        memcpy(note->text, text.data, text.len);
+        memcpy(note->text + annotation.len, text.data, text.len);
     return note;
 }
 

@@ -93,7 +93,8 @@ bool aof_cut_apply(struct aof *a, struct aof_cut *cut, bool disjoint)
         a->rewrite_seq = aof_manifest_seq(&a->manifest, AOF_INCR);
         a->cut_history = cut->history;
         aof_timestamp_begin(a, cut->restarts);
-        aof_label_begin(a, cut->tracker, false);
+        aof_label_begin(a, &cut->node->repl.copy, false);
+        aof_history_begin(a, cut->node, nullptr);
         a->first_database = cut->database;
         a->select_due = true;
         (void)aof_select_write(a); /* aof_copy() tries again */
@@ -206,13 +207,13 @@ static void base_done_run(struct mail *mail, void *receiver)
     free(done);
 }
 
-struct aof_cut aof_cut_here(const struct node *node, uint64_t log_end)
+struct aof_cut aof_cut_here(struct node *node, uint64_t log_end)
 {
     struct repl_log *log = node->repl_log;
     struct aof_cut cut = {.restarts = repl_log_restarts(log),
                           .history = aof_history(node),
                           .database = repl_log_database(log),
-                          .tracker = &node->repl.copy};
+                          .node = node};
     CHECK(repl_log_open(log, &cut.log, log_end));
     return cut;
 }

@@ -84,7 +84,7 @@ static uint64_t offer_number(const struct aof_payload *p)
     return 1 + p->cut.restarts;
 }
 
-void aof_payload_offer(const struct node *node, int fd)
+void aof_payload_offer(struct node *node, int fd)
 {
     struct aof *a = node->persistence->aof;
     struct aof_payload *p = malloc(sizeof(*p));

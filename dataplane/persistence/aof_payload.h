@@ -12,7 +12,7 @@
 /* Returns true if replies wait for the AOF, which justifies storing a payload. */
 bool aof_payload_is_wanted(const struct node *node);
 /* In the write barrier that has restarted the log. Takes fd, which was opened with O_TMPFILE. */
-void aof_payload_offer(const struct node *node, int fd);
+void aof_payload_offer(struct node *node, int fd);
 /* The first lcore, before it decides on a rewrite: submits or drops an offer, if there is one. */
 void aof_payload_cron(const struct worker *w);
 /* Accepts NULL. */

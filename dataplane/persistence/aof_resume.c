@@ -119,3 +119,18 @@ struct aof_resume aof_resume_take(const struct aof *a)
     log_notice("Ignoring %s/%s: %s. Replication needs a full resync", a->folder, name, obstacle);
     return (struct aof_resume){0};
 }
+
+struct aof_resume aof_resume_after_crash(const struct aof *a, const struct copy_cursor *loaded,
+                                         uint16_t database)
+{
+    const struct history_branch *newest = &loaded->history.branches[0];
+    struct aof_resume point = {.offset = newest->end, .database = database};
+    /* An annotation cannot show that an earlier incremental file was edited after it. */
+    bool has_one_increment = a->manifest.count == 1u + (a->manifest.files[0].type == AOF_BASE);
+    if (!loaded->is_resumable || !has_one_increment || a->in_doubt || point.offset >= INT64_MAX ||
+        atomic_load_explicit(&a->scheduled, memory_order_relaxed) ||
+        atomic_load_explicit(&a->resume_forbidden, memory_order_relaxed))
+        return (struct aof_resume){0};
+    memcpy(point.replid, newest->id, sizeof(point.replid));
+    return point;
+}

@@ -21,3 +21,7 @@ void aof_resume_write(const struct aof *a);
 /* Call after the files have been loaded, and before aof_start(). Removes the resume point and
  * returns it. The result is all zero if there is no valid one. */
 struct aof_resume aof_resume_take(const struct aof *a);
+/* The same for the position that the last file states itself (copy_position.h). loaded, database:
+ * at its end. */
+struct aof_resume aof_resume_after_crash(const struct aof *a, const struct copy_cursor *loaded,
+                                         uint16_t database);

@@ -56,6 +56,14 @@ void aof_label_begin(struct aof *a, const struct copy_tracker *tracker, bool adv
 /* Like aof_timestamp_limit(), for the annotation of a new label. */
 uint64_t aof_label_limit(struct aof *a);
 
+/* ---- aof_history.c ---- */
+/* Call when the thread begins to append to a file. loaded: at its end, or NULL for a new file. */
+void aof_history_begin(struct aof *a, struct node *node, const struct copy_cursor *loaded);
+/* Like aof_timestamp_limit(), for the annotation of the history. has_bytes: the log has some. */
+uint64_t aof_history_limit(struct aof *a, bool has_bytes);
+/* Call when the thread ends. Only the resume point (aof_resume.h) then allows a partial resync. */
+void aof_history_close(struct aof *a);
+
 /* ---- aof_timestamp.c ---- */
 /* Returns a recent boundary of the log, or UINT64_MAX if the log has restarted, which has ended the
  * bytes for this file. */

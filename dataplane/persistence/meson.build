@@ -1,7 +1,7 @@
 inc_persistence = include_directories('.')
 
 persistence_lib = static_library('persistence',
-  'aof.c', 'aof_detached.c', 'aof_files.c', 'aof_frame.c', 'aof_label.c', 'aof_manifest.c', 'aof_notes.c', 'aof_orders.c', 'aof_rewrite.c', 'aof_switch.c',
+  'aof.c', 'aof_detached.c', 'aof_files.c', 'aof_frame.c', 'aof_history.c', 'aof_label.c', 'aof_manifest.c', 'aof_notes.c', 'aof_orders.c', 'aof_rewrite.c', 'aof_switch.c',
   'aof_commit.c', 'aof_covers.c', 'aof_move.c', 'aof_payload.c', 'aof_repair.c', 'aof_resume.c', 'aof_sync.c', 'aof_syncer.c', 'aof_timestamp.c', 'aof_unread.c', 'aof_watch.c',
   'function_header.c', 'function_set.c', 'functions.c', 'load_place.c',
   'load_thread.c', 'persistence_worker.c', 'rdb_file.c', 'rdb_file_writer.c', 'rdb_load.c', 'rdb_record.c', 'rdb_save.c', 'snapshot.c', 'snapshot_value.c',

@@ -152,6 +152,8 @@ static void aux_take(struct rdb_load *l)
         aux_number(text, &l->info.repl_database);
     else if (slice_equal(name, slice_str(COPY_POSITION_AUX)))
         (void)copy_position_parse(text, &l->info.copy); /* an invalid one stays unknown */
+    else if (slice_equal(name, slice_str(COPY_HISTORY_AUX)))
+        l->info.history = copy_history_parse(text);
     else if (slice_equal(name, slice_str("redis-ver")) && text.len > 0)
         aux_writer(&l->info, text);
     else if (slice_equal(name, slice_str("ctime")))

@@ -86,6 +86,7 @@ struct rdb_load_info {
     int64_t repl_offset;       /* -1: none that one could go on from */
     int64_t repl_database;     /* that its primary's stream is in; -1: none */
     struct copy_position copy;
+    struct copy_history history;
     char writer[32];        /* the server's version; empty: unknown */
     bool is_aof_base;       /* marked as such, which only Redis and Valkey do */
     bool is_partial;        /* it has RDB_PARTIAL_AUX */

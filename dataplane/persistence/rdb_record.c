@@ -1,4 +1,5 @@
 #include "rdb_record.h"
+#include "aof_rewrite.h"
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -10,6 +11,7 @@
 #include "rdb_format.h"
 #include "rdb_load.h"
 #include "rdb_load.h"
+#include "rdb_save.h"
 #include "repl_log.h"
 #include "upcalls.h"
 
@@ -102,6 +104,20 @@ void rdb_record_head(struct worker *w, struct rdb_writer *out, unsigned version)
         aux_number(out, JSON_VERSION_AUX, ks_json_version(w->ks->shared));
 }
 
+static void history_write(struct node *node, struct rdb_writer *out, uint64_t log_end)
+{
+    char text[HISTORY_TEXT_SIZE];
+    const struct history_record record = live_history_get(&node->repl.history);
+    const struct history_point here = {.log_restarts = repl_log_restarts(node->repl_log),
+                                       .log_end = log_end,
+                                       .log_written = repl_log_written(node->repl_log),
+                                       .changes = rdb_changes_ever(node)};
+    const struct copy_history history = history_record_at(&record, here);
+    if (history.count > 0 && !aof_is_spoilt(node))
+        rdb_record_aux(out, COPY_HISTORY_AUX,
+                       (const char *)copy_history_print(&history, text).data);
+}
+
 void rdb_record_state(struct worker *w, struct rdb_writer *out, const char *repl_id,
                       uint64_t log_end, bool valkey)
 {
@@ -116,6 +132,7 @@ void rdb_record_state(struct worker *w, struct rdb_writer *out, const char *repl
     if (position.label != 0)
         rdb_record_aux(out, COPY_POSITION_AUX,
                        (const char *)copy_position_print(position, text).data);
+    history_write(node, out, log_end);
     aux_number(out, "aof-base", 0);
     site_write(out, &node->persistence->site);
     slot_moves_each_import(&node->persistence->moves,

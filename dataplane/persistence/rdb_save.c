@@ -47,8 +47,7 @@ static struct rdb_saves *saves_of(const struct worker *w)
     return w->node->persistence->rdb_saves;
 }
 
-/* Of keys, and of functions, which are in the file, too. */
-static uint64_t changes_ever(const struct node *node)
+uint64_t rdb_changes_ever(const struct node *node)
 {
     return ks_changes(node->workers[0]->ks->shared) + functions_generation(node->persistence);
 }
@@ -97,7 +96,7 @@ static void on_written(void *arg, const char *error)
 static void on_cut(void *arg, uint64_t log_end)
 {
     struct save *save = arg;
-    save->changes = changes_ever(save->worker->node);
+    save->changes = rdb_changes_ever(save->worker->node);
     rdb_writer_thread_begin(save->writer, snapshot_bytes(save->snapshot));
 }
 
@@ -200,12 +199,13 @@ bool rdb_save_cancel(struct worker *w)
 
 void rdb_saves_loaded(struct worker *w)
 {
-    atomic_store_explicit(&saves_of(w)->changes_saved, changes_ever(w->node), memory_order_relaxed);
+    atomic_store_explicit(&saves_of(w)->changes_saved, rdb_changes_ever(w->node),
+                          memory_order_relaxed);
 }
 
 uint64_t rdb_changes_unsaved(const struct node *node)
 {
-    return changes_ever(node) -
+    return rdb_changes_ever(node) -
            atomic_load_explicit(&node->persistence->rdb_saves->changes_saved, memory_order_relaxed);
 }
 

@@ -68,6 +68,8 @@ bool rdb_discard_is_pending(const struct node *node);
 int64_t rdb_last_save_ms(const struct node *node);
 /* Marks the dataset as saved, because it has just been loaded from the file. */
 void rdb_saves_loaded(struct worker *w);
+/* Returns the number of changes to keys and functions since the start. Any thread. */
+uint64_t rdb_changes_ever(const struct node *node);
 uint64_t rdb_changes_unsaved(const struct node *node);
 /* Returns true if a primary refuses writes because the last save has failed. Any thread. */
 bool rdb_save_stops_writes(const struct node *node, const struct config *config);

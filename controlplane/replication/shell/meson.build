@@ -1,7 +1,8 @@
 inc_replication_shell = include_directories('.')
 
 replication_shell_lib = static_library('replication_shell',
-  'dual_syncs.c', 'lag_probe.c', 'replicas_marker.c', 'replication_cluster.c', 'replication_failover.c', 'replication_lag.c',
+  'discarded_file.c', 'dual_syncs.c', 'lag_probe.c', 'replication_history.c',
+  'replicas_marker.c', 'replication_cluster.c', 'replication_failover.c', 'replication_lag.c',
   'replication_link.c', 'replication_primary.c', 'replication_replica.c', 'replication_shell.c', 'replication_yield.c',
   include_directories: inc_replication_shell,
   dependencies: [links_dep, replication_step_dep])

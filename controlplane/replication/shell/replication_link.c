@@ -6,6 +6,7 @@
 #include "check.h"
 #include "clock.h"
 #include "config.h"
+#include "discarded_file.h"
 #include "links.h"
 #include "kernel_socket.h"
 #include "log.h"
@@ -14,6 +15,7 @@
 #include "networks.h"
 #include "replication_private.h"
 #include "reserve.h"
+#include "sync_gate.h"
 
 #define LOOKUPS_MAX 32 /* more than MIGRATE may have */
 
@@ -70,6 +72,8 @@ static void on_synced(struct mail *mail, void *control)
     struct replica_event event = {.kind = REPLICA_EVENT_SYNCED};
     /* Our own replicas have other data now, under another name. */
     repl_ids_adopt(&s->ids, link->replid);
+    repl_history_adopt(s, &link->history);
+    s->following.discarded_file[0] = '\0';
     s->following.known = true;
     if (s->following.settled) /* else another one is wanted by now */
         s->following.copied = true;
@@ -135,6 +139,8 @@ static void on_released(struct mail *mail, void *control)
     if (link->emptied) {
         s->following.known = s->following.copied = s->following.restored = false;
         s->following.former = (struct repl_former){0};
+        s->following.discarded_file[0] = '\0';
+        repl_history_clear(s);
     }
     free(link);
     if (s->stopped)
@@ -350,6 +356,24 @@ static void channels_hand_over(struct repl_shell *s, struct primary_link *link)
     f->link = link;
 }
 
+/* is_trusted: the shard's record has chosen the primary. If replies wait for the replicas, that one
+ * has all acknowledged writes. */
+static void guard_prepare(struct repl_shell *s, struct primary_link *link, bool is_trusted)
+{
+    struct repl_following *f = &s->following;
+    const struct config *c = config_get();
+    link->history = repl_history_now(s);
+    if (c->empty_primary_restart == EMPTY_PRIMARY_SERVE)
+        return;
+    link->cautious = (f->copied || f->restored) && !is_trusted;
+    bool has_persistence = c->appendonly || c->save[0] != '\0';
+    if (!has_persistence || (is_trusted && c->sync_replication != SYNC_MODE_NO))
+        return;
+    if (f->discarded_file[0] == '\0') /* a repeated attempt must not displace older files */
+        discarded_file_name(f->discarded_file);
+    memcpy(link->discarded_file, f->discarded_file, sizeof(link->discarded_file));
+}
+
 static void hand_over(struct repl_shell *s, const struct replica_actions *a)
 {
     struct repl_following *f = &s->following;
@@ -373,10 +397,9 @@ static void hand_over(struct repl_shell *s, const struct replica_actions *a)
     link->control = f->control;
     link->lcore = links_lcore(f->links, link_lcore(f));
     link->control_state = s;
-    link->cautious = (f->copied || f->restored) && resync != REPL_RESYNC_TRUSTED &&
-                     config_get()->empty_primary_restart == EMPTY_PRIMARY_YIELD;
-    link->restored_offset = f->copied ? 0 : f->restored_offset;
     link->full = a->transfer == REPLICA_TRANSFER_FULL;
+    if (link->full)
+        guard_prepare(s, link, resync == REPL_RESYNC_TRUSTED);
     link->direct = a->direct;
     link->dual = a->dual;
     link->module = a->module;

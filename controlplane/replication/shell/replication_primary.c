@@ -5,13 +5,11 @@
 #include <string.h>
 #include "clock.h"
 #include "config.h"
+#include "heartbeats.h"
 #include "log.h"
 #include "replica_is_good.h"
 #include "replication_private.h"
 #include "reserve.h"
-
-static const char ping_command[] = "*1\r\n$4\r\nPING\r\n";
-static const char getack_command[] = "*3\r\n$8\r\nREPLCONF\r\n$6\r\nGETACK\r\n$1\r\n*\r\n";
 
 /* ---- carrying actions out ---- */
 
@@ -417,7 +415,7 @@ static void ping(struct repl_shell *s, uint64_t now_us)
     s->pinged_us = now_us;
     if (s->view.role == REPL_ROLE_PRIMARY && s->view.failover == REPL_FAILOVER_NONE &&
         repl_replicas_count(s->host.shared) > 0)
-        s->host.log_append(s->host.arg, slice_str(ping_command));
+        s->host.log_append(s->host.arg, slice_str(HEARTBEAT_PING));
 }
 
 void repl_primary_round(struct repl_shell *s, uint64_t now_us)
@@ -446,7 +444,7 @@ void repl_shell_last_ask(struct repl_shell *s, uint64_t until_us)
     if (repl_shell_behind(s) == 0)
         return;
     atomic_store_explicit(&s->host.shared->last_until_us, until_us, memory_order_relaxed);
-    s->host.log_append(s->host.arg, slice_str(getack_command));
+    s->host.log_append(s->host.arg, slice_str(HEARTBEAT_GETACK));
 }
 
 void repl_shell_last_over(struct repl_shell *s)

@@ -33,12 +33,13 @@ struct repl_following {
     bool settled;             /* what is wanted has begun */
     bool copied;              /* the data was this primary's already, since REPLICAOF */
     bool restored;            /* started as this primary's replica: its files hold a copy */
-    uint64_t restored_offset; /* the primary had reached at least this offset by then */
     bool loading;             /* from a file, at start */
     bool known;               /* our data is a state of the history ids.replid */
     void (*empty)(void *arg); /* once the link is released; NULL: the data stays */
     void *empty_arg;
-    struct admin_request *waiting; /* answered when it is settled */
+    bool is_backup;                           /* repl_shell_restores(), until the data is loaded */
+    char discarded_file[DISCARDED_NAME_SIZE]; /* until a full resync succeeds; empty: not chosen */
+    struct admin_request *waiting;            /* answered when it is settled */
     uint64_t tick_due_us;
     /* The state at the last promotion, for repl_shell_resume(). Cleared if the data is dropped. */
     struct repl_former {
@@ -64,6 +65,8 @@ struct repl_shell {
     struct repl_host host;
     struct rng rng;
     struct repl_ids ids;
+    struct history_record history; /* replication_history.c */
+    bool history_changed;          /* since it was last published */
     /* The next view: whoever changes a field calls repl_shell_publish(). Ids and version are filled
      * in there. */
     struct repl_view view;
@@ -85,7 +88,7 @@ struct repl_shell {
     uint16_t snapshot_database; /* from its last SNAPSHOT_CUT */
     struct dual_syncs dual;
     uint64_t pinged_us; /* 0: never */
-    bool log_ends; /* at the node's end: replicas are to have last_offset, and get no PING */
+    bool log_ends;      /* at the node's end: replicas are to have last_offset, and get no PING */
     uint64_t last_offset;
     struct repl_following following;
     /* replication_failover.c */
@@ -114,6 +117,22 @@ struct repl_shell {
 
 /* Shows the lcores s->view, and ids. */
 void repl_shell_publish(struct repl_shell *s);
+
+/* ---- replication_history.c ---- */
+/* Begins a branch if s->ids or the log need one, and publishes any change. Call it after the
+ * others, as repl_shell_publish() does. */
+void repl_history_follow(struct repl_shell *s);
+void repl_history_round(struct repl_shell *s);
+struct copy_history repl_history_now(const struct repl_shell *s);
+/* Begins a branch for the new s->ids, at the log's end. */
+void repl_history_branch(struct repl_shell *s, bool is_ordered);
+/* The data has been replaced, and the log continues the newest branch of its history. */
+void repl_history_adopt(struct repl_shell *s, const struct copy_history *history);
+/* The same, but the log begins a branch at that offset. */
+void repl_history_restart(struct repl_shell *s, const struct copy_history *loaded, uint64_t offset,
+                          bool is_ordered);
+/* The node has no data. Also renews s->ids. */
+void repl_history_clear(struct repl_shell *s);
 
 /* ---- replication_lag.c ---- */
 void repl_lag_init(struct repl_shell *s);

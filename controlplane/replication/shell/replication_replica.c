@@ -55,6 +55,8 @@ void repl_replica_empty(struct repl_shell *s)
     f->empty = NULL;
     f->known = f->copied = f->restored = false;
     f->former = (struct repl_former){0};
+    repl_history_clear(s);
+    repl_shell_publish(s);
 }
 
 /* The link has been released, so the log's end is final. The lcores log expiries and writes as soon
@@ -65,6 +67,7 @@ static void own_history_begin(struct repl_shell *s)
         repl_ids_shift(&s->ids, &s->rng, s->host.log(s->host.arg).end);
     else
         repl_ids_renew(&s->ids, &s->rng);
+    repl_history_branch(s, true);
     repl_history_changed(s);
 }
 
@@ -139,25 +142,34 @@ void repl_shell_loading(struct repl_shell *s)
     s->following.loading = true;
 }
 
-void repl_shell_restored_at(struct repl_shell *s, uint64_t offset)
+void repl_shell_restores(struct repl_shell *s)
 {
-    s->following.restored_offset = offset;
+    s->following.is_backup = true;
 }
 
 /* Replicas of the node that wrote the file, and other replicas of its primary, may go on from here.
  */
-void repl_shell_loaded(struct repl_shell *s, const char *replid, int64_t offset)
+void repl_shell_loaded(struct repl_shell *s, const char *replid, int64_t offset,
+                       const struct copy_history *history)
 {
     struct repl_following *f = &s->following;
+    struct copy_history loaded = *history;
+    bool has_position = repl_id_valid(replid) && offset >= 0;
     f->loading = false;
     s->yield.has_file = s->host.key_count(s->host.arg) > 0;
-    if (repl_id_valid(replid) && offset >= 0) {
+    if (has_position) {
+        history_end_at(&loaded, replid, (uint64_t)offset);
         repl_ids_adopt(&s->ids, replid);
         f->known = true;
         if (!f->follows)
             repl_ids_shift(&s->ids, &s->rng, (uint64_t)offset);
-        repl_shell_publish(s);
     }
+    if (has_position && f->follows)
+        repl_history_adopt(s, &loaded);
+    else
+        repl_history_restart(s, &loaded, has_position ? (uint64_t)offset : 0, f->is_backup);
+    f->is_backup = false;
+    repl_shell_publish(s);
     repl_replica_settle(s);
 }
 

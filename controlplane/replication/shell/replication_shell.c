@@ -11,6 +11,7 @@
 void repl_shell_publish(struct repl_shell *s)
 {
     struct repl_view *view = must_malloc(sizeof(*view));
+    repl_history_follow(s);
     s->view.version++;
     memcpy(s->view.replid, s->ids.replid, sizeof(s->view.replid));
     memcpy(s->view.replid2, s->ids.replid2, sizeof(s->view.replid2));
@@ -39,6 +40,7 @@ void repl_shell_round(struct repl_shell *s, uint64_t now_us)
 {
     retirement_poll(&s->retired);
     repl_replica_round(s, now_us);
+    repl_history_round(s);
     if (now_us < s->round_due_us)
         return;
     repl_lag_round(s, now_us);

@@ -26,6 +26,8 @@ struct repl_shell;
 struct repl_host {
     void *arg;
     struct repl_shared *shared;
+    /* False in a cluster, because an AOF lacks the state of some kinds of slot migration. */
+    bool can_resume_after_crash;
     struct primary_log (*log)(void *arg);
     /* A reader behind so many bytes; false: they are not kept any more. */
     bool (*log_open)(void *arg, struct chain_reader *r, uint64_t offset);
@@ -120,7 +122,9 @@ void repl_shell_no_file(struct repl_shell *s);
 void repl_shell_snapshot_loaded(struct repl_shell *s);
 /* Returns true while this primary refuses clients because its replicas may have its data. */
 bool repl_shell_yields(const struct repl_shell *s);
-/* A lower bound for the primary's offset, from an AOF, which does not record the offset itself. */
-void repl_shell_restored_at(struct repl_shell *s, uint64_t offset);
-/* The data, and the log, are a state of this history; "" or offset -1: of none that is known. */
-void repl_shell_loaded(struct repl_shell *s, const char *replid, int64_t offset);
+/* Before loading: the operator has chosen this data over all other copies. */
+void repl_shell_restores(struct repl_shell *s);
+/* The data, and the log, are at this position for PSYNC; "" or offset -1: at none that is known.
+ * history: as the files state it. */
+void repl_shell_loaded(struct repl_shell *s, const char *replid, int64_t offset,
+                       const struct copy_history *history);

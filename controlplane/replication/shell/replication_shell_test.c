@@ -568,7 +568,7 @@ static void file_loads(uint64_t now_us)
     round_at(now_us += 11000000);
     assert_true(marker_is_there()); /* who knows whether it can be read */
     keys = 1;
-    repl_shell_loaded(shell, "", -1);
+    repl_shell_loaded(shell, "", -1, &(struct copy_history){0});
     round_at(now_us += 1000000);
     round_at(now_us += 11000000);
     links_free(links);

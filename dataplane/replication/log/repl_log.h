@@ -74,6 +74,7 @@ struct repl_log {
     /* In another line, which a request does not take from the sequencer. */
     alignas(CACHE_LINE) uint64_t placed; /* bundles up to this one have their offsets */
     uint64_t placed_end;                 /* of that bundle */
+    _Atomic(uint64_t) written;           /* repl_log_written() */
     struct repl_part *part; /* the next part of the following bundle; NULL: still in its cell */
     size_t part_done;       /* its bytes that have been placed */
     uint32_t spans_placed, spans_published;
@@ -131,6 +132,12 @@ static inline uint64_t repl_log_taken(const struct repl_log *l)
 }
 /* master_repl_offset: how many bytes were ever added. */
 uint64_t repl_log_end(const struct repl_log *l);
+/* Returns the end of the last command that is no heartbeat (heartbeats.h), or 0 if there was none
+ * since repl_log_restart(). It is exact in a barrier. Otherwise it can exceed the log's end. */
+static inline uint64_t repl_log_written(const struct repl_log *l)
+{
+    return atomic_load_explicit(&l->written, memory_order_relaxed);
+}
 /* Offset of the first byte that is kept. */
 uint64_t repl_log_start(const struct repl_log *l);
 /* Fields of hashes that expire exist, or have just now: up to its end the log may have commands

@@ -8,6 +8,7 @@
 #include <sched.h>
 #include <stdlib.h>
 #include "cpu.h"
+#include "heartbeats.h"
 #include "hot.h"
 #include "log.h"
 #include "metrics.h"
@@ -211,6 +212,7 @@ static hot_noinline bool give_up(struct repl_log *l, const struct merge *m, uint
         return false;
     uint64_t next_restart = repl_log_restarts(l) + 1;
     atomic_store_explicit(&l->lost, 1 + next_restart, memory_order_relaxed);
+    atomic_store_explicit(&l->written, end + bytes, memory_order_relaxed);
     repl_log_chain_replace(l, chain, end + bytes);
     metric_inc(replication_log_lost);
     log_warning("Out of memory for the replication log: the backlog was discarded, and replicas "
@@ -246,6 +248,17 @@ static void database_follow(struct repl_log *l, uint16_t database)
         atomic_store_explicit(&l->database, database, memory_order_release);
 }
 
+/* Call when space for the bytes has just been reserved. The sequencer does not read those of an
+ * lcore's commands, which are in another core's cache. */
+static void written_advance(struct repl_log *l, struct slice bytes, bool has_commands)
+{
+    uint64_t start = byte_chain_reserved_end(l->chain) - bytes.len;
+    for (size_t len; !has_commands && (len = heartbeat_last_len(bytes)) > 0;)
+        bytes.len -= len;
+    if (bytes.len > 0)
+        atomic_store_explicit(&l->written, start + bytes.len, memory_order_relaxed);
+}
+
 /* Places the next len bytes of the current part. Returns false if out of memory. */
 static bool bytes_place(struct repl_log *l, struct merge *m, size_t len)
 {
@@ -257,6 +270,7 @@ static bool bytes_place(struct repl_log *l, struct merge *m, size_t len)
         return false;
     copy->from = part->bytes + part->skip + l->part_done;
     copy->len = len;
+    written_advance(l, slice_from(copy->from, len), part->commands > 0);
     m->copy_count++;
     m->bytes_left -= len;
     l->part_done += len;
@@ -379,6 +393,7 @@ static bool append_directly(struct repl_log *l, uint64_t seq, struct slice raw, 
         return false;
     if (l->placed + 1 == seq && span_is_available(l) &&
         byte_chain_reserve(l->chain, raw.len, &copy.to)) {
+        written_advance(l, raw, false);
         database_follow(l, database);
         bundle_placed(l);
         span = span_add(l, NULL);
@@ -446,6 +461,7 @@ void repl_log_restart(struct repl_log *l, uint64_t offset, uint16_t database)
         }
         done = l->spans_published == l->spans_placed && l->part_done == 0;
         if (done) {
+            atomic_store_explicit(&l->written, 0, memory_order_relaxed);
             repl_log_chain_replace(l, chain, offset);
             database_follow(l, database);
         }

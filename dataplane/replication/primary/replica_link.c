@@ -162,6 +162,18 @@ static bool gets_unsynced_log(const struct replica_link *link)
     return false;
 }
 
+/* A crash must not leave a replica ahead by writes that were never acknowledged, because the
+ * replica would then refuse its primary (ADR 65). A shard's record makes that harmless, and a
+ * failover needs the log although the disk has stalled. */
+static enum aof_hold log_hold(const struct replica_link *link)
+{
+    const struct node *node = link->session->worker->node;
+    enum aof_hold hold = config_aof_hold();
+    if (hold != AOF_HOLD_WRITTEN)
+        return gets_unsynced_log(link) ? AOF_HOLD_NONE : hold;
+    return link->sync.incarnation != 0 || aof_stalled_us(node) != 0 ? AOF_HOLD_NONE : hold;
+}
+
 static bool supports_modules(const struct replica_link *link)
 {
     return link->json_bloom || replica_link_is_tool(link) ||
@@ -204,7 +216,7 @@ static bool log_send(struct replica_link *link)
         return false;
     if (log->offset < end && cut_without_modules(link)) /* after end was read: module_keys.h */
         return false;
-    uint64_t limit = gets_unsynced_log(link) ? end : aof_durable_await(link->session->worker, end);
+    uint64_t limit = aof_await(link->session->worker, log_hold(link), end);
     if (limit < end && limit <= log->offset)
         return false;
     if (likely_true(!atomic_load_explicit(&node->replicas->has_syncslots, memory_order_relaxed)) ||

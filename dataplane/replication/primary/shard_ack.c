@@ -1,11 +1,10 @@
 #include "shard_ack.h"
 #include "cluster_view.h"
 #include "rdb_save.h"
+#include "heartbeats.h"
 #include "repl_log.h"
 #include "replication_shared.h"
 #include "worker.h"
-
-static const char getack_command[] = "*3\r\n$8\r\nREPLCONF\r\n$6\r\nGETACK\r\n$1\r\n*\r\n";
 
 /* A replica that is flagged FAIL may return and be elected, so a write that no replica has is never
  * confirmed. If another replica has it, that one wins the election by its offset. */
@@ -29,5 +28,5 @@ void shard_ack_request(struct node *node)
     /* A shutdown makes its own request, and the log must end at its final snapshot. */
     if (!in_failover && !repl_is_replica(&node->repl) && repl_replicas_count(&node->repl) > 0 &&
         !rdb_last_save_runs(node))
-        repl_log_append(node->repl_log, slice_str(getack_command), REPL_SAME_DATABASE);
+        repl_log_append(node->repl_log, slice_str(HEARTBEAT_GETACK), REPL_SAME_DATABASE);
 }

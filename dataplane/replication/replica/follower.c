@@ -282,6 +282,7 @@ static bool end_go_on(struct follower *f)
         return false;
     struct primary_link *link = f->link;
     link->applied = f->offset;
+    link->database = f->applied_database;
     follower_drop(f);
     mail_post(link->control, &link->released);
     return false;

@@ -13,16 +13,15 @@
 #include "aof_payload.h"
 #include "aof_rewrite.h"
 #include "check.h"
-#include "cluster_view.h"
 #include "dual_channel.h"
-#include "follower_private.h"
-#include "hash_slots.h"
+#include "follower_guard.h"
 #include "load_place.h"
 #include "load_thread.h"
 #include "log.h"
 #include "module_keys.h"
 #include "payload.h"
 #include "payload_store.h"
+#include "rdb_save.h"
 #include "reserve.h"
 
 #define PIPE_BYTES (1 << 20)
@@ -34,6 +33,7 @@ enum load_stage {
     STAGE_HEAD,
     STAGE_BYTES,  /* a thread reads them as they come */
     STAGE_CHECK,  /* the file is looked at */
+    STAGE_KEEP,   /* the old data set is saved to a file first */
     STAGE_ALONE,  /* our data set is going, or gone */
     STAGE_LOADED, /* until the write barrier */
     STAGE_PLACED,
@@ -48,6 +48,7 @@ struct follower_load {
     int file;                    /* -1: none */
     int from, to;                /* of the pipe; to -1: closed */
     bool refuses_clients;        /* a direct load has set LOAD_ALL */
+    bool keeps;                  /* the save of STAGE_KEEP has started */
     bool has_moves;              /* the payload describes slot migrations */
     uint64_t full_us;            /* the pipe was full then; 0: it is not */
 };
@@ -69,62 +70,6 @@ static void pipe_close(struct follower_load *l)
 }
 
 /* ---- the end of loading ---- */
-
-#define LIVE_SAMPLE_KEYS 2000
-#define LIVE_SAMPLE_BUCKETS 64 /* of each slot */
-
-struct live_sample {
-    int64_t now_ms;
-    uint64_t seen, live;
-};
-
-static void live_sample_add(void *arg, const struct entry *e)
-{
-    struct live_sample *sample = arg;
-    int64_t expiry_ms = entry_expiry_ms(e);
-    sample->seen++;
-    sample->live += expiry_ms == EXPIRY_NONE || expiry_ms >= sample->now_ms;
-}
-
-/* Estimates how many keys have not expired. A replica never deletes expired keys by itself, so
- * after a long outage most of its keys may be gone on the primary for a good reason. */
-static uint64_t live_keys(struct ks *ks)
-{
-    struct live_sample sample = {.now_ms = ks->now_ms};
-    uint64_t keys = ks_count(ks->shared), lasting = keys - ks_expiring_count(ks->shared);
-    ks->applying = true; /* the scan includes expired keys */
-    for (uint32_t slot = 0; slot < ks_slots(ks->shared) && sample.seen < LIVE_SAMPLE_KEYS; slot++)
-        ks_scan_slot(ks, (uint16_t)slot, 0, LIVE_SAMPLE_BUCKETS, live_sample_add, &sample);
-    ks->applying = false;
-    uint64_t estimate = sample.seen > 0 ? keys * sample.live / sample.seen : 0;
-    return estimate > lasting ? estimate : lasting;
-}
-
-/* Counts the keys in slots of other shards. The primary deletes them after a slot migration has
- * succeeded or failed, so their absence is no sign of data loss. */
-static uint64_t foreign_keys(const struct worker *w)
-{
-    const struct cluster_view *view = w->node->cluster ? cluster_view_get(w->node->cluster) : NULL;
-    uint64_t keys = 0;
-    for (unsigned slot = 0; view && slot < SLOTS; slot++) {
-        unsigned owner = cluster_view_entry(view, slot) & CLUSTER_VIEW_OWNER;
-        if (owner != CLUSTER_VIEW_NONE && owner != view->self_primary &&
-            !bus_slot_get(view->incoming, slot))
-            keys += ks_hash_slot_total(w->ks->shared, (uint16_t)slot);
-    }
-    return keys;
-}
-
-/* A primary that came back without its data must not take ours along:
- * docs/internals/cluster-rules.md, 22. */
-static bool is_suspicious(const struct follower *f, const struct load_result *result)
-{
-    const struct worker *w = f->worker;
-    bool behind = f->link->offset < repl_log_end(w->node->repl_log) ||
-                  f->link->offset < f->link->restored_offset;
-    return f->link->cautious && behind &&
-           result->info.keys * 10 + foreign_keys(w) < live_keys(w->ks);
-}
 
 /* Selects the JSON rules of the primary's module. Returns false if a start from the payload would
  * have other rules. */
@@ -230,12 +175,6 @@ static bool is_refused(struct follower *f, const struct load_result *result, boo
     else if (result->info.repl_database >= REPL_SAME_DATABASE)
         follower_fail(f, FOLLOWER_STUCK, "invalid database %lld in the dataset's repl-stream-db",
                       (long long)result->info.repl_database);
-    else if (is_suspicious(f, result))
-        follower_fail(
-            f, FOLLOWER_STUCK,
-            "the primary may have lost its data: its dataset has %llu keys, this replica has %llu",
-            (unsigned long long)result->info.keys,
-            (unsigned long long)ks_count(f->worker->ks->shared));
     return f->phase == FOLLOWER_ENDS;
 }
 
@@ -270,6 +209,58 @@ static void on_ended_alone(struct follower *f, struct load_result *result)
     thread_free(f->load);
 }
 
+static void replace(struct follower *f)
+{
+    struct follower_load *l = f->load;
+    if (l->file >= 0) {
+        thread_free(l);
+        l->stage = STAGE_ALONE;
+        l->placing = load_drop_old(f->worker, on_dropped, f);
+    } else {
+        l->stage = STAGE_LOADED;
+        l->placing = load_place(f->worker, load_result(l->thread), on_placed, f);
+    }
+}
+
+/* The link that began the save may be gone. No other one can have begun a save meanwhile. */
+static void on_kept(void *worker, bool ok)
+{
+    struct follower *f = ((struct worker *)worker)->follower;
+    if (!f || !f->load || !f->load->keeps || f->phase == FOLLOWER_ENDS)
+        return;
+    f->load->keeps = false;
+    if (!ok) {
+        follower_fail(f, FOLLOWER_GOES_ON,
+                      "cannot save %s, which keeps the writes that the primary may lack. To "
+                      "discard them, set empty-primary-restart serve",
+                      f->link->discarded_file);
+        return;
+    }
+    log_warning("The primary may lack writes that this node has. Its previous data is kept in %s",
+                f->link->discarded_file);
+    replace(f);
+}
+
+/* It is repeated while another snapshot is running. */
+static void keep_try(struct follower *f)
+{
+    enum save_start start =
+        rdb_save_copy_start(f->worker, f->link->discarded_file, on_kept, f->worker);
+    f->load->keeps = start != SAVE_LATER;
+    if (start == SAVE_FAILED)
+        on_kept(f->worker, false);
+}
+
+static void keep_begin(struct follower *f)
+{
+    struct follower_load *l = f->load;
+    if (l->refuses_clients) /* no save starts in that state */
+        load_state_set(&f->worker->node->load, LOAD_NONE);
+    l->refuses_clients = false;
+    l->stage = STAGE_KEEP;
+    keep_try(f);
+}
+
 static void on_ended(void *arg, struct load *thread)
 {
     struct follower *f = arg;
@@ -284,15 +275,17 @@ static void on_ended(void *arg, struct load *thread)
     if (f->link->direct && !f->link->dual && result->good &&
         result->info.repl_offset > (int64_t)f->link->offset)
         f->link->offset = (uint64_t)result->info.repl_offset;
-    if (f->phase == FOLLOWER_ENDS || is_refused(f, result, complete)) {
+    bool is_usable = f->phase != FOLLOWER_ENDS && !is_refused(f, result, complete);
+    switch (is_usable ? follower_guard(f, &result->info) : GUARD_REFUSED) {
+    case GUARD_REFUSED:
         thread_free(l);
-    } else if (l->stage == STAGE_CHECK) {
-        thread_free(l);
-        l->stage = STAGE_ALONE;
-        l->placing = load_drop_old(f->worker, on_dropped, f);
-    } else {
-        l->stage = STAGE_LOADED;
-        f->load->placing = load_place(f->worker, result, on_placed, f);
+        break;
+    case GUARD_KEEP_FIRST:
+        keep_begin(f);
+        break;
+    case GUARD_REPLACE:
+        replace(f);
+        break;
     }
 }
 
@@ -469,6 +462,8 @@ bool follower_load(struct follower *f)
         follower_apply_begin(f);
         return true;
     }
+    if (l->stage == STAGE_KEEP && !l->keeps)
+        keep_try(f);
     if (l->stage > STAGE_BYTES || (l->stage == STAGE_BYTES && l->to < 0)) {
         f->heard_us = f->worker->now_us; /* it is our turn */
         return false;
@@ -482,6 +477,8 @@ bool follower_load_end(struct follower *f)
     pipe_close(l);
     if (l->thread && l->stage <= STAGE_CHECK)
         load_cancel(l->thread);
+    if (l->thread && l->stage == STAGE_KEEP)
+        thread_free(l);
     if (l->thread || l->store || l->stage == STAGE_ALONE)
         return false;
     load_drop(f);
@@ -506,7 +503,8 @@ void follower_load_free(struct follower *f)
 uint64_t follower_load_next_us(const struct follower *f)
 {
     const struct dual_channel *dual = dual_channel_of(f->tcp);
-    if (dual && dual_channel_is_full(dual))
+    bool awaits_snapshot = f->load && f->load->stage == STAGE_KEEP && !f->load->keeps;
+    if (awaits_snapshot || (dual && dual_channel_is_full(dual)))
         return f->worker->now_us + FULL_WAIT_US;
     return f->load && f->load->full_us > 0 ? f->load->full_us + FULL_WAIT_US : UINT64_MAX;
 }

@@ -2,7 +2,7 @@ inc_repl_replica = include_directories('.')
 
 repl_replica_sources = files('dual_channel.c', 'stream_buffer.c',
   'follower.c', 'follower_apply.c',
-  'follower_batch.c', 'follower_frame.c', 'follower_inspect.c', 'follower_load.c',
+  'follower_batch.c', 'follower_frame.c', 'follower_guard.c', 'follower_inspect.c', 'follower_load.c',
   'follower_moves.c', 'follower_scrub.c', 'follower_session.c', 'follower_ttl.c')
 repl_replica_lib = static_library('repl_replica', repl_replica_sources,
   include_directories: inc_repl_replica,

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""A graceful restart from the AOF needs only a partial resync, unless the files may not match the recorded offset."""
+"""A restart from the AOF needs only a partial resync, unless the files may not match the recorded offset."""
 import os
 import shutil
 import sys
@@ -31,6 +31,15 @@ def await_equal():
 def write(primary):
     """Only the first of these transactions puts a SELECT into the replication stream."""
     primary.pipeline([("SELECT", 5), ("MULTI",), ("INCR", "counter"), ("RPUSH", "list", "element"), ("EXEC",)])
+
+
+def edit(node, path_of, change):
+    node.stop()
+    path = path_of(node)
+    status = path.stat()
+    path.write_bytes(change(path.read_bytes()))
+    os.utime(path, ns=(status.st_atime_ns, status.st_mtime_ns))
+    node.start()
 
 
 # ---- partial resyncs ----
@@ -86,16 +95,24 @@ def former_primary(primary, replica):
     restart_with(primary, "replicaof %s 6379" % replica.host)
 
 
+def half_transaction(primary, replica):
+    edit(replica, last_file, lambda data: data[:data.upper().rindex(b"*1\r\n$4\r\nEXEC")])
+
+
+def crash_after_restart(primary, replica):
+    """The resume point is still there, as after a run of a version that does not know it."""
+    replica.stop()
+    point = resume_file(replica).read_bytes()
+    replica.start()
+    write(primary)
+    await_equal()
+    time.sleep(1)
+    replica.kill()
+    resume_file(replica).write_bytes(point)
+    replica.start()
+
+
 # ---- full resyncs ----
-
-def edit(node, path_of, change):
-    node.stop()
-    path = path_of(node)
-    status = path.stat()
-    path.write_bytes(change(path.read_bytes()))
-    os.utime(path, ns=(status.st_atime_ns, status.st_mtime_ns))
-    node.start()
-
 
 def edited_value(primary, replica):
     edit(replica, last_file, lambda data: b"#edited\r\n" + data.replace(b"element", b"changed"))
@@ -103,10 +120,9 @@ def edited_value(primary, replica):
 
 def truncated_primary(primary, replica):
     edit(primary, last_file, lambda data: data[:data.upper().rindex(b"*1\r\n$5\r\nMULTI")])
-
-
-def half_transaction(primary, replica):
-    edit(replica, last_file, lambda data: data[:data.upper().rindex(b"*1\r\n$4\r\nEXEC")])
+    within(30, "the replica refuses the older copy", lambda: field(replica, "replication_alarms") == "1")
+    primary.call("CONFIG", "RESETSTAT")
+    replica.call("REPLICAOF", primary.host, primary.port)
 
 
 def shorter_manifest(primary, replica):
@@ -127,19 +143,6 @@ def restored_backup(primary, replica):
     await_equal()
     replica.stop()
     shutil.move(replica.file("dump.rdb"), replica.file("dump.rdb.restore"))
-    replica.start()
-
-
-def crash_after_restart(primary, replica):
-    """The resume point is still there, as after a run of a version that does not know it."""
-    replica.stop()
-    point = resume_file(replica).read_bytes()
-    replica.start()
-    write(primary)
-    await_equal()
-    time.sleep(1)
-    replica.kill()
-    resume_file(replica).write_bytes(point)
     replica.start()
 
 
@@ -171,9 +174,9 @@ def incomplete_aof(primary, replica):
 
 
 PARTIAL = [replica_restarts, replica_restarts_after_rewrite, primary_restarts_twice, ttls_pass_on_replica,
-           ttl_passes_on_primary, former_primary]
-FULL = [edited_value, truncated_primary, half_transaction, shorter_manifest, edited_resume_point, torn_resume_point,
-        restored_backup, crash_after_restart, writable_replica, unlogged_keys, unlogged_script, incomplete_aof]
+           ttl_passes_on_primary, former_primary, half_transaction, crash_after_restart]
+FULL = [edited_value, truncated_primary, shorter_manifest, edited_resume_point, torn_resume_point,
+        restored_backup, writable_replica, unlogged_keys, unlogged_script, incomplete_aof]
 
 
 def standalone():

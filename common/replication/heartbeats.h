@@ -1,0 +1,22 @@
+/* The commands that a primary puts into the replication stream although nothing has changed. */
+#pragma once
+#include <string.h>
+#include "slice.h"
+
+#define HEARTBEAT_PING "*1\r\n$4\r\nPING\r\n"
+#define HEARTBEAT_GETACK "*3\r\n$8\r\nREPLCONF\r\n$6\r\nGETACK\r\n$1\r\n*\r\n"
+
+static inline bool bytes_end_with(struct slice bytes, const char *text)
+{
+    size_t len = strlen(text);
+    return len <= bytes.len && memcmp(bytes.data + bytes.len - len, text, len) == 0;
+}
+
+/* Returns the length of the heartbeat with which the bytes end, or 0. The end of a command's last
+ * argument can look like one, but that command's beginning cannot. */
+static inline size_t heartbeat_last_len(struct slice bytes)
+{
+    if (bytes_end_with(bytes, HEARTBEAT_PING))
+        return strlen(HEARTBEAT_PING);
+    return bytes_end_with(bytes, HEARTBEAT_GETACK) ? strlen(HEARTBEAT_GETACK) : 0;
+}
