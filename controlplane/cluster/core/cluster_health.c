@@ -35,8 +35,16 @@ static bool is_overdue(const struct cluster *c, const struct cluster_node *n)
            c->now_us - node_life_us(n) + n->forgiven_us > cluster_timeout_us(c);
 }
 
+/* Such a node can replace a voter that has confirmed this primary, before it is suspected. */
+static bool is_silent_since_start(const struct cluster *c, const struct cluster_node *n)
+{
+    return n != c->self && n->data_received_us == 0 && n->created_us <= c->first_us;
+}
+
 static bool is_reached(const struct cluster *c, const struct cluster_node *n, const void *ctx)
 {
+    if (c->confirmed && node_is_primary(c->self) && is_silent_since_start(c, n))
+        return false;
     return is_unsuspected(c, n, ctx) && (!c->stalled || was_heard(c, n, ctx)) && !is_overdue(c, n);
 }
 

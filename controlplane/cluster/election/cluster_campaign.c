@@ -243,20 +243,22 @@ static bool voted_or_refuses(const struct cluster *c, const struct cluster_node 
 
 static bool has_voted_or_may(const struct cluster *c, const struct cluster_node *n, const void *ctx)
 {
-    return vote_of(c, n) & VOTE_GIVEN || candidacy_may_get_vote(c, n, NULL);
+    bool is_reached = n == c->self || (election_reaches(n) && !n->suspected);
+    return vote_of(c, n) & VOTE_GIVEN ||
+           (c->election.forced ? is_reached : candidacy_may_get_vote(c, n, NULL));
 }
 
 /* A candidate may notice a cut link only after it has asked. The votes that it holds would bar a
- * sibling that reaches a majority. It keeps them if a voter would not vote for it again. */
-static bool blocks_siblings(const struct cluster *c)
+ * sibling that reaches a majority, and keep its primary from being vouched for in the election of
+ * another shard. It keeps them if a voter would not vote for it again, and after FORCE. */
+static bool blocks_others(const struct cluster *c)
 {
-    bool has_sibling = false;
-    for (uint32_t i = 0; i < c->node_count && !has_sibling; i++)
-        has_sibling = candidacy_is_electable_sibling(c, c->nodes[i]);
-    if (!has_sibling || c->election.forced || cluster_is_quorum(c, has_voted_or_may, NULL))
+    bool is_ordered = c->election.forced && c->election.manual_by_force;
+    if (is_ordered || !node_has(c->self->primary, BUS_NODE_FAIL) ||
+        cluster_is_quorum(c, has_voted_or_may, NULL))
         return false;
     struct cluster_tally renewable = cluster_voters_tally(c, vote_is, &(unsigned){VOTE_RENEWABLE});
-    return renewable.passed == election_votes_received(c).passed;
+    return c->election.forced || renewable.passed == election_votes_received(c).passed;
 }
 
 void campaign_advance(struct cluster *c)
@@ -290,11 +292,12 @@ void campaign_advance(struct cluster *c)
         return;
     if (another_is_better(c)) {
         campaign_restart(c, 0);
-    } else if (blocks_siblings(c)) {
+    } else if (blocks_others(c)) {
         cluster_log(c, LOG_LEVEL_NOTICE,
                     "Withdrawing from the failover election: too few voters are reachable");
         campaign_restart(c, 0);
         campaign_votes_release(c);
+        manual_end(c);
     } else {
         ask_round(c, false);
     }

@@ -151,6 +151,8 @@ bool election_votes_for_self(const struct cluster *c);
 
 /* Starts an election as CLUSTER FAILOVER FORCE does. */
 void manual_force(struct cluster *c);
+/* Gives up this replica's manual failover, if there is one. */
+void manual_end(struct cluster *c);
 void manual_tick(struct cluster *c);
 uint64_t manual_next_us(const struct cluster *c);
 void manual_on_header(struct cluster *c, const struct cluster_node *sender,

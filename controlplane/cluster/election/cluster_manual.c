@@ -93,7 +93,7 @@ void manual_force(struct cluster *c)
     election_advance(c);
 }
 
-static void manual_end(struct cluster *c)
+void manual_end(struct cluster *c)
 {
     c->election.manual = MANUAL_NONE;
     c->election.manual_offset = 0;
