@@ -193,6 +193,7 @@ MUTANTS = {
     "resume_on_one_report": ("three_copies", "no_lost_write"),
     "ignore_former_members": ("two_copies", "no_lost_write"),
     "first_record_forgets_members": ("two_copies", "no_lost_write"),
+    "join_without_record": ("two_copies", "no_lost_write"),
     "follow_older_term": ("three_copies", "no_erased_copy"),
 
     "skip_joint_record": ("replace_two_of_three", "one_quorum"),

@@ -27,12 +27,14 @@
 
 /* The register. */
 byte promised = 1, members;
-byte departed; /* the greatest position at which a member was dropped */
+#define OPEN 255
+byte departed; /* the greatest position at which a member was dropped; OPEN while a replica joins */
 
 byte copy[NODES_MAX];
 byte saved_term[NODES_MAX];
 byte intact;                  /* the members that still have the incarnation in the record */
 byte leading[NODES_MAX];      /* a term whose first record is stored; 0: none */
+byte joining;                 /* replicas that the last primary waits for, but the record lacks */
 byte candidate, ballot;       /* the node with the highest promise, while ballot is not 0 */
 bit resumes;                  /* the witnesses have granted that promise to a chosen copy */
 byte asker;                   /* the node that collects reports, while `reported` is not 0 */
@@ -40,11 +42,13 @@ byte reported, best;          /* the nodes that have answered it, and their grea
 
 /* History, for the bounds and the properties. */
 byte answered; /* the log up to the tracked write; 0: none yet */
-byte holders;  /* the members that stored it, and that no crash has deprived of it */
+byte holders;  /* the nodes that its reply waited for, and that no crash has deprived of it */
 byte writes, crashes, changes;
 
 #define LEADS(p) (leading[p] != 0)
 #define MAY_STORE(p) (leading[p] == promised && changes < CHANGES)
+#define HAS_ACKNOWLEDGED(r, p) \
+    (!HAS(members | joining, r) || copy[r] == copy[p] && saved_term[r] == leading[p])
 #define LACKS_ANSWER(log) (holders != 0 && !EXTENDS(log, answered))
 /* A former member can have an answered write that a copy behind `departed` lacks. */
 #define MUST_REPORT(n) \
@@ -94,6 +98,8 @@ inline lead(n)
 {
     REQUIRE(no_lost_write, !LACKS_ANSWER(copy[n]));
     depart(n, (MUTANT(first_record_forgets_members) -> 0 : members & ~BIT(n)));
+    departed = (departed == OPEN -> POSITION(copy[n]) : departed);
+    joining = 0;
     members = BIT(n);
     intact = BIT(n);
     leading[n] = ballot;
@@ -128,11 +134,17 @@ end:
     /* All members have acknowledged the log. An old primary's winner does not. */
     :: d_step {
         LEADS(n) && HAS(members, n) && answered == 0 && copy[n] != 0 && intact == members &&
-        (!HAS(members, 0) || copy[0] == copy[n] && saved_term[0] == leading[n]) &&
-        (!HAS(members, 1) || copy[1] == copy[n] && saved_term[1] == leading[n]) &&
-        (!HAS(members, 2) || copy[2] == copy[n] && saved_term[2] == leading[n]) ->
+        HAS_ACKNOWLEDGED(0, n) && HAS_ACKNOWLEDGED(1, n) && HAS_ACKNOWLEDGED(2, n) ->
         answered = copy[n];
-        holders = members
+        holders = members | joining
+    }
+    /* The record expects a joiner, or no longer does. */
+    :: d_step {
+        MAY_STORE(n) && members != ALL ->
+        changes++;
+        record_change();
+        departed = (departed == OPEN -> POSITION(copy[n]) : OPEN);
+        joining = 0
     }
 
     /* A restart without a proof that the files are complete. */
@@ -185,10 +197,16 @@ end:
         leading[r] = 0
     }
     :: d_step {
+        LEADS(p) && HAS(members, p) && !HAS(members | joining, r) &&
+        (departed == OPEN || MUTANT(join_without_record)) ->
+        joining = joining | BIT(r)
+    }
+    :: d_step {
         MAY_STORE(p) && !HAS(members, r) && copy[r] == copy[p] && saved_term[r] == leading[p] ->
         changes++;
         record_change();
         members = members | BIT(r);
+        joining = joining & ~BIT(r);
         intact = intact | BIT(r)
     }
     :: d_step {

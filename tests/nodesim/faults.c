@@ -255,18 +255,65 @@ static void volume_lose(struct server *n, uint64_t ns)
     node_start(n);
 }
 
-static void wipe(struct server *n, uint64_t ns)
+static void kill_with_loss(struct server *n)
 {
-    note("%s is killed for %.3f s, and loses its data files", n->name, seconds(ns));
     emptied = is_clustered() && plan.replicas > 0; /* an undisturbed replica takes over */
     if (!emptied)
         rollback_allow(n);
     failover_allow();
     process_kill(n->process);
     n->files_replaced = true;
+}
+
+static void data_files_remove(const struct server *n)
+{
     disk_remove(n->host->disk, "/appendonlydir");
     disk_remove(n->host->disk, "/dump.rdb");
+}
+
+static void wipe(struct server *n, uint64_t ns)
+{
+    note("%s is killed for %.3f s, and loses its data files", n->name, seconds(ns));
+    kill_with_loss(n);
+    data_files_remove(n);
     sleep_ns(ns);
+    node_start(n);
+}
+
+/* Returns false if the AOF has no commands. */
+static bool bit_flip(const struct disk *disk)
+{
+    for (unsigned i = 0; i < disk->current.count; i++) {
+        const struct name *name = &disk->current.list[i];
+        struct inode *file = name->inode;
+        if (!path_is_in(name->path, "/appendonlydir") || !strstr(name->path, ".incr.aof") ||
+            file->data.len == 0)
+            continue;
+        size_t at = below(file->data.len);
+        uint8_t byte = (uint8_t)file->data.data[at] ^ (uint8_t)(1u << below(8));
+        note("the byte at offset %zu of %s becomes %#x", at, name->path, byte);
+        inode_write(file, at, &byte, 1);
+        inode_sync(file, file->data.len);
+        return true;
+    }
+    return false;
+}
+
+/* The node may refuse its files, but must not serve a changed value. If it does not repair them
+ * from another copy, the operator removes them. */
+static void bits_change(struct server *n, uint64_t ns)
+{
+    note("%s is killed for %.3f s, and a bit of its AOF changes", n->name, seconds(ns));
+    kill_with_loss(n);
+    bool is_changed = bit_flip(n->host->disk);
+    sleep_ns(ns);
+    node_start(n);
+    while (is_changed && node_is_running(n) && !n->has_loaded)
+        sleep_ns(10 * MS);
+    if (node_is_running(n))
+        return;
+    if (disk_find(n->host->disk, "/appendonlydir/appendonly.aof.manifest") != NULL)
+        data_files_remove(n);
     node_start(n);
 }
 
@@ -517,6 +564,11 @@ static bool may_move(const struct server *n)
     return has(aof) && !is_clustered();
 }
 
+static bool has_commands_in_aof(const struct server *n)
+{
+    return has(aof) && !n->is_arbiter && n->directory[0] == '\0';
+}
+
 static bool is_replaceable(const struct server *n)
 {
     return node_is_member(n) && plan.replicas > 0;
@@ -546,6 +598,7 @@ static const struct fault {
     {version_change, F_old_nodes, CRASHES, WEIGHT_MAX, may_change_version},
     {wipe, F_wipe, DESTROYS, 2, NULL},
     {restore, F_restore, DESTROYS, 2, NULL},
+    {bits_change, F_changed_bits, DESTROYS, 2, has_commands_in_aof},
     {readdress, F_readdress, CRASHES, 3, NULL},
     {syncs_fail, F_failed_syncs, CRASHES, 3, NULL},
     {fsync_relax, F_always, OWNS, 1, may_relax},

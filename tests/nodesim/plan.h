@@ -41,6 +41,7 @@
     X(restart, "clean restarts") \
     X(wipe, "a node loses its data files") \
     X(restore, "a node gets older data files") \
+    X(changed_bits, "a bit changes in a node's AOF") \
     X(readdress, "two nodes swap their addresses") \
     X(pause, "SIGSTOP") \
     X(clock, "clock steps and drift") \
