@@ -36,6 +36,7 @@ struct primary_link {
     bool full; /* a payload comes first */
     /* With full. No operator or failover has ordered it, so it is refused if it lacks writes. */
     bool cautious;
+    bool tolerates_loss;         /* instead of cautious, because of empty-primary-restart serve */
     struct copy_history history; /* with full: of the node's data, so the payload's after synced */
     char
         discarded_file[DISCARDED_NAME_SIZE]; /* with full: keeps such writes; empty: nothing does */

@@ -5,7 +5,6 @@
 #include <string.h>
 #include "check.h"
 
-enum : unsigned { FLAG_ROOT = 1, FLAG_ORDERED = 2 };
 enum answer : uint8_t { ANSWER_YES, ANSWER_NO, ANSWER_UNKNOWN };
 
 static const struct history_branch *branch_find(const struct copy_history *h, const char *id)
@@ -47,6 +46,8 @@ static enum answer contains(const struct copy_history *whole, const struct copy_
         return same->end >= last->written || newest->end >= last->written ? ANSWER_YES : ANSWER_NO;
     if (newest != common_find(part, at, whole))
         return ANSWER_YES; /* it has a descendant, and has forgotten the branch itself */
+    if (last->written == 0)
+        return ANSWER_UNKNOWN; /* its data is from a time that its history does not cover */
     return newest || whole->branches[whole->count - 1].is_root ? ANSWER_NO : ANSWER_UNKNOWN;
 }
 
@@ -67,16 +68,25 @@ enum history_relation history_compare(const struct copy_history *own,
 bool history_is_overruled(const struct copy_history *own, const struct copy_history *other)
 {
     for (unsigned i = 0; i < other->count && !branch_find(own, other->branches[i].id); i++)
-        if (other->branches[i].is_ordered)
+        if (other->branches[i].ordered_s > own->forgotten_order_s)
             return true;
     return false;
 }
 
 void history_push(struct copy_history *h, struct history_branch branch)
 {
+    const struct history_branch *last = &h->branches[HISTORY_BRANCHES_MAX - 1];
+    if (h->count == HISTORY_BRANCHES_MAX && last->ordered_s > h->forgotten_order_s)
+        h->forgotten_order_s = last->ordered_s;
     h->count += h->count < HISTORY_BRANCHES_MAX;
     memmove(&h->branches[1], &h->branches[0], (h->count - 1) * sizeof(branch));
     h->branches[0] = branch;
+}
+
+void history_order(struct copy_history *h, int64_t now_ms)
+{
+    uint32_t now_s = (uint32_t)(now_ms / 1000);
+    h->branches[0].ordered_s = now_s > h->forgotten_order_s ? now_s : h->forgotten_order_s + 1;
 }
 
 void history_pop(struct copy_history *h)
@@ -88,7 +98,8 @@ void history_pop(struct copy_history *h)
 void history_end_at(struct copy_history *h, const char *id, uint64_t offset)
 {
     if (h->count == 0 || strcmp(h->branches[0].id, id) != 0) {
-        struct history_branch branch = {.written = offset};
+        bool is_empty = h->count > 0 && h->branches[0].end == offset;
+        struct history_branch branch = {.written = is_empty ? 0 : offset};
         (void)snprintf(branch.id, sizeof(branch.id), "%s", id);
         history_push(h, branch);
     }
@@ -99,12 +110,12 @@ void history_end_at(struct copy_history *h, const char *id, uint64_t offset)
 
 struct slice copy_history_print(const struct copy_history *h, char text[HISTORY_TEXT_SIZE])
 {
-    size_t len = 0;
-    text[len++] = h->is_primary ? 'P' : 'R';
+    size_t len = (size_t)snprintf(text, HISTORY_TEXT_SIZE, "%c:%" PRIx32, h->is_primary ? 'P' : 'R',
+                                  h->forgotten_order_s);
     for (const struct history_branch *b = h->branches; b < h->branches + h->count; b++)
         len += (size_t)snprintf(text + len, HISTORY_TEXT_SIZE - len,
-                                ",%s:%" PRIx64 ":%" PRIx64 ":%u", b->id, b->end, b->written,
-                                (b->is_root ? FLAG_ROOT : 0) | (b->is_ordered ? FLAG_ORDERED : 0));
+                                ",%s:%" PRIx64 ":%" PRIx64 ":%" PRIx32 ":%d", b->id, b->end,
+                                b->written, b->ordered_s, b->is_root);
     return slice_from(text, len);
 }
 
@@ -122,7 +133,9 @@ struct copy_history copy_history_parse(struct slice text)
         return h;
     memcpy(line, text.data, text.len);
     h.is_primary = line[0] == 'P';
-    for (char *at = line + 1; *at == ',' && h.count < HISTORY_BRANCHES_MAX; h.count++) {
+    char *at = line + 1;
+    h.forgotten_order_s = (uint32_t)field_read(&at);
+    for (; *at == ',' && h.count < HISTORY_BRANCHES_MAX; h.count++) {
         struct history_branch *b = &h.branches[h.count];
         if (strspn(++at, "0123456789abcdef") != HISTORY_ID_SIZE)
             break;
@@ -130,9 +143,8 @@ struct copy_history copy_history_parse(struct slice text)
         at += HISTORY_ID_SIZE;
         b->end = field_read(&at);
         b->written = field_read(&at);
-        uint64_t flags = field_read(&at);
-        b->is_root = flags & FLAG_ROOT;
-        b->is_ordered = flags & FLAG_ORDERED;
+        b->ordered_s = (uint32_t)field_read(&at);
+        b->is_root = field_read(&at) != 0;
     }
     bool is_valid = h.count > 0 && slice_equal(copy_history_print(&h, expected), text);
     return is_valid ? h : (struct copy_history){0};

@@ -4,9 +4,9 @@
  *
  * The history is stored with the data, so an older or truncated file has an older one: in the field
  * COPY_HISTORY_AUX of an RDB file, and in the annotations of copy_position.h in an AOF. Its text is
- * the role (P or R), followed by the branches, newest first:
+ * the role (P or R) and `forgotten_order_s`, followed by the branches, newest first:
  *
- *   P,ID:END:WRITTEN:FLAGS,...      hexadecimal numbers
+ *   P:TIME,ID:END:WRITTEN:ORDERED:ROOT,...      hexadecimal numbers
  *
  * Pure. Bound: the oldest branches beyond HISTORY_BRANCHES_MAX are forgotten. */
 #pragma once
@@ -16,14 +16,15 @@
 #define COPY_HISTORY_AUX "slotwire-history"
 constexpr size_t HISTORY_ID_SIZE = 40;
 /* Redis reads at most 1,024 bytes of an annotation. */
-constexpr unsigned HISTORY_BRANCHES_MAX = 12;
-constexpr size_t HISTORY_TEXT_SIZE = 2 + HISTORY_BRANCHES_MAX * (HISTORY_ID_SIZE + 37);
+constexpr unsigned HISTORY_BRANCHES_MAX = 11;
+constexpr size_t HISTORY_TEXT_SIZE = 11 + HISTORY_BRANCHES_MAX * (HISTORY_ID_SIZE + 46);
 
 struct history_branch {
     /* Its replication ID. A branch without a log has a random one, and counts changes. */
     char id[HISTORY_ID_SIZE + 1];
-    bool is_root;     /* it began without data */
-    bool is_ordered;  /* an operator or a failover has chosen it over all other copies */
+    bool is_root; /* it began without data */
+    /* The Unix time at which an operator or a failover chose it over all other copies; 0: never. */
+    uint32_t ordered_s;
     uint64_t end;     /* the offset up to which this copy has it */
     uint64_t written; /* the end of its last write, after which come only heartbeats; 0: none */
 };
@@ -32,6 +33,7 @@ struct history_branch {
 struct copy_history {
     unsigned count;
     bool is_primary; /* the node has not followed another one since it was last a primary */
+    uint32_t forgotten_order_s; /* the latest ordered_s of the branches that it has forgotten */
     struct history_branch branches[HISTORY_BRANCHES_MAX];
 };
 
@@ -51,10 +53,12 @@ bool history_is_overruled(const struct copy_history *own, const struct copy_hist
 
 /* Adds the newest branch. */
 void history_push(struct copy_history *h, struct history_branch branch);
+/* Marks the newest branch as ordered. */
+void history_order(struct copy_history *h, int64_t now_ms);
 /* Removes the newest branch, which must exist. */
 void history_pop(struct copy_history *h);
 /* Makes the history end at that offset of that replication ID. If the ID is new to it, as with a
- * file of another server, all of the new branch counts as writes. */
+ * file of another server, all that it adds counts as writes. */
 void history_end_at(struct copy_history *h, const char *id, uint64_t offset);
 
 /* Returns a slice of `text`. The history must be known. */

@@ -5,6 +5,7 @@
 #include <cmocka.h>
 #include "check.h"
 #include "copy_position.h"
+#include "heartbeats.h"
 #include "live_history.h"
 #include "rng.h"
 
@@ -56,19 +57,25 @@ static void relations(void **state)
     assert_int_equal(compare(own, named(1, 400)), HISTORY_AHEAD);
     assert_int_equal(compare(own, named(2, 600)), HISTORY_UNKNOWN);
     assert_int_equal(compare(own, (struct copy_history){0}), HISTORY_UNKNOWN);
-    assert_int_equal(compare(named(1, 0), rooted(2, 0, 0)), HISTORY_AHEAD);
+    assert_int_equal(compare(named(1, 0), rooted(2, 0, 0)), HISTORY_UNKNOWN);
     assert_int_equal(compare(with(own, branch(2, 528, 0)), named(2, 600)), HISTORY_BEHIND);
 }
 
 static void only_a_later_order_overrules(void **state)
 {
     struct copy_history promoted = with(rooted(1, 100, 100), branch(2, 200, 200));
-    promoted.branches[0].is_ordered = true;
+    history_order(&promoted, 5000);
     const struct copy_history sibling = rooted(1, 500, 500);
     const struct copy_history restarted = with(promoted, branch(3, 0, 0));
     assert_true(history_is_overruled(&sibling, &promoted));
     assert_true(history_is_overruled(&sibling, &restarted));
     assert_false(history_is_overruled(&promoted, &restarted));
+    struct copy_history later = promoted, restored = with(sibling, branch(99, 0, 0));
+    for (unsigned i = 0; i < HISTORY_BRANCHES_MAX; i++)
+        history_push(&later, branch(10 + i, 30, 30));
+    assert_false(history_is_overruled(&later, &restarted));
+    history_order(&restored, 6000);
+    assert_true(history_is_overruled(&later, &restored));
 }
 
 /* ---- against a model that lists each copy's writes ---- */
@@ -122,20 +129,32 @@ static void agrees_with_the_writes(void **state)
         assert_true(seen[i] > 0);
 }
 
+static void messages_are_no_writes(void **state)
+{
+#define PUBLISH "*3\r\n$7\r\npublish\r\n$2\r\nch\r\n$5\r\nhello\r\n"
+    assert_int_equal(heartbeat_last_len(slice_str(HEARTBEAT_PING PUBLISH)), strlen(PUBLISH));
+    assert_int_equal(heartbeat_last_len(slice_str(PUBLISH "$1\r\nx\r\n")), 0);
+    assert_int_equal(heartbeat_last_len(slice_from(PUBLISH, strlen(PUBLISH) - 2)), 0);
+    assert_int_equal(heartbeat_last_len(slice_str("*2\r\n$3\r\nDEL\r\n$1\r\nk\r\n")), 0);
+}
+
 /* ---- stored ---- */
 
 static void the_longest_text_fits_a_line_of_redis(void **state)
 {
     char text[HISTORY_ANNOTATION_SIZE];
     struct copy_history h = {.is_primary = true};
-    for (unsigned i = 0; i <= HISTORY_BRANCHES_MAX; i++)
+    for (unsigned i = 0; i <= HISTORY_BRANCHES_MAX; i++) {
         history_push(&h, branch(i, UINT64_MAX, UINT64_MAX));
-    h.branches[3].is_ordered = h.branches[4].is_root = true;
+        h.branches[0].ordered_s = UINT32_MAX;
+    }
+    h.branches[4].is_root = true;
     struct slice line = history_annotation_print(&h, false, text);
     assert_true(line.len < 1024 && line.data[line.len - 1] == '\n');
     const struct copy_history parsed = copy_history_parse(copy_history_print(&h, text));
     assert_int_equal(parsed.count, HISTORY_BRANCHES_MAX);
-    assert_true(parsed.is_primary && parsed.branches[3].is_ordered && parsed.branches[4].is_root);
+    assert_true(parsed.is_primary && parsed.forgotten_order_s == UINT32_MAX &&
+                parsed.branches[4].is_root);
     assert_int_equal(history_compare(&h, &parsed), HISTORY_SAME);
 }
 
@@ -211,6 +230,7 @@ int main(void)
         cmocka_unit_test(relations),
         cmocka_unit_test(only_a_later_order_overrules),
         cmocka_unit_test(agrees_with_the_writes),
+        cmocka_unit_test(messages_are_no_writes),
         cmocka_unit_test(the_longest_text_fits_a_line_of_redis),
         cmocka_unit_test(a_damaged_text_is_unknown),
         cmocka_unit_test(only_commands_of_the_log_advance_a_file),

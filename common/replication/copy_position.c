@@ -58,7 +58,7 @@ struct slice local_annotation_print(size_t len, char text[COPY_TEXT_SIZE])
 
 static void history_forget(struct copy_cursor *cursor)
 {
-    cursor->history.count = 0;
+    cursor->history = (struct copy_history){0};
     cursor->history_advances = cursor->is_resumable = false;
 }
 

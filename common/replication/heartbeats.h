@@ -1,4 +1,5 @@
-/* The commands that a primary puts into the replication stream although nothing has changed. */
+/* The commands of the replication stream that change no data: PING, GETACK, and short messages such
+ * as those of Sentinel. Pure. */
 #pragma once
 #include <string.h>
 #include "slice.h"
@@ -14,9 +15,8 @@ static inline bool bytes_end_with(struct slice bytes, const char *text)
 
 /* Returns the length of the heartbeat with which the bytes end, or 0. The end of a command's last
  * argument can look like one, but that command's beginning cannot. */
-static inline size_t heartbeat_last_len(struct slice bytes)
-{
-    if (bytes_end_with(bytes, HEARTBEAT_PING))
-        return strlen(HEARTBEAT_PING);
-    return bytes_end_with(bytes, HEARTBEAT_GETACK) ? strlen(HEARTBEAT_GETACK) : 0;
-}
+size_t heartbeat_last_len(struct slice bytes);
+/* The same, but a SELECT counts too. */
+size_t idle_command_last_len(struct slice bytes);
+/* Returns true if the bytes begin with PUBLISH. */
+bool heartbeat_is_message(struct slice bytes);

@@ -24,6 +24,7 @@ struct history_record {
     bool is_logged;          /* the newest branch follows the log; otherwise it counts changes */
     uint64_t changes_before; /* that branch, if it counts them */
     bool is_resumable;       /* the log's end identifies the data, so PSYNC can continue there */
+    bool is_shared; /* the newest branch matters to other nodes, even while it has no write */
 };
 
 /* All zero: nothing is published yet. */

@@ -1,5 +1,6 @@
 #include "aof_stamps.h"
 #include <fcntl.h>
+#include <stdlib.h>
 #include <sys/stat.h>
 #include <unistd.h>
 #include "aof_frame.h"
@@ -26,16 +27,22 @@ static size_t last_stamp_len(struct slice bytes, const char *replid)
     return site_stamp_parse(argument, &stamp) && strcmp(stamp.at.id, replid) == 0 ? len : 0;
 }
 
-/* The same for any heartbeat. A primary with replicas logs the plain ones between its stamps. */
+/* The same for any heartbeat. A primary with replicas logs the plain ones between its stamps.
+ * Without replid, a SELECT counts too, although the first one of a file is not from the stream. */
 static size_t last_heartbeat_len(struct slice bytes, const char *replid)
 {
+    if (!replid)
+        return idle_command_last_len(bytes);
     size_t len = heartbeat_last_len(bytes);
     return len > 0 ? len : last_stamp_len(bytes, replid);
 }
 
-/* The same for the header of a frame, which is no part of the replication stream. */
+/* The same for the header of a frame and a shutdown's annotation, which are no part of the stream.
+ */
 static size_t last_header_len(struct slice bytes)
 {
+    if (bytes_end_with(bytes, HISTORY_ANNOTATION_END))
+        return strlen(HISTORY_ANNOTATION_END);
     size_t len = bytes.len < AOF_FRAME_HEADER_SIZE ? bytes.len : AOF_FRAME_HEADER_SIZE;
     const uint8_t *end = bytes.data + bytes.len, *start = memrchr(end - len, '#', len);
     len = start ? (size_t)(end - start) : 0;
@@ -58,7 +65,7 @@ static struct text tail_read(int fd, uint64_t max_bytes)
     return tail;
 }
 
-struct text aof_stamps_read(const struct aof *a, const struct aof_resume *point)
+static struct text heartbeats_read(const struct aof *a, const char *replid, uint64_t max_bytes)
 {
     const char *name = a->manifest.files[a->manifest.count - 1].name;
     int fd = openat(a->folder_fd, name, O_RDONLY | O_CLOEXEC);
@@ -66,12 +73,11 @@ struct text aof_stamps_read(const struct aof *a, const struct aof_resume *point)
         return (struct text){0};
     struct text tail = tail_read(fd, FILE_BYTES_PER_LOG_BYTE * TAIL_MAX_BYTES);
     close(fd);
-    uint64_t max_bytes = point->offset < TAIL_MAX_BYTES ? point->offset : TAIL_MAX_BYTES;
     size_t first = tail.len; /* the heartbeats are collected at the end, without the headers */
     for (size_t unread = tail.len; unread > 0;) {
         const struct slice before = slice_from(tail.data, unread);
         size_t header_len = last_header_len(before);
-        size_t len = header_len > 0 ? 0 : last_heartbeat_len(before, point->replid);
+        size_t len = header_len > 0 ? 0 : last_heartbeat_len(before, replid);
         if (header_len + len == 0 || tail.len - first + len > max_bytes)
             break;
         unread -= header_len + len;
@@ -82,4 +88,17 @@ struct text aof_stamps_read(const struct aof *a, const struct aof_resume *point)
     if (tail.len > 0)
         memmove(tail.data, tail.data + first, tail.len);
     return tail;
+}
+
+struct text aof_stamps_read(const struct aof *a, const struct aof_resume *point)
+{
+    return heartbeats_read(a, point->replid,
+                           point->offset < TAIL_MAX_BYTES ? point->offset : TAIL_MAX_BYTES);
+}
+
+uint64_t aof_idle_bytes(const struct aof *a)
+{
+    struct text idle = heartbeats_read(a, nullptr, TAIL_MAX_BYTES);
+    free(idle.data);
+    return idle.len;
 }

@@ -387,12 +387,10 @@ static bool file_finish(struct boot_aof *b, const struct aof_file *file)
 
 static void history_finish(struct boot_aof *b)
 {
-    struct text heartbeats = {0};
+    bool is_last = b->next == aof_of(b)->manifest.count;
     copy_cursor_advance(&b->cursor, b->link.applied);
-    if (b->next == aof_of(b)->manifest.count)
-        heartbeats = aof_stamps_read(aof_of(b), &(struct aof_resume){.offset = UINT64_MAX});
-    copy_cursor_finish(&b->cursor, heartbeats.len, b->frames.unchecked_end);
-    free(heartbeats.data);
+    copy_cursor_finish(&b->cursor, is_last ? aof_idle_bytes(aof_of(b)) : 0,
+                       b->frames.unchecked_end);
 }
 
 static void on_released(struct mail *mail, void *control)
@@ -511,6 +509,7 @@ static void on_base(void *arg, const struct rdb_load_info *info)
     b->only_seed =
         file_at(b, 0)->seq == 1 && b->base.size == b->base.end && aof_is_empty(aof_of(b), 1);
     if (!b->only_seed) {
+        b->cursor.history.is_primary = false; /* the base may be the payload of a full resync */
         struct site_stamp stamp = site_stamp_get(&b->node->persistence->site);
         stamp.origin = SITE_STAMP_BASE;
         site_stamp_set(&b->node->persistence->site, &stamp);

@@ -270,10 +270,13 @@ static bool log_append(struct aof *a, uint64_t max, uint64_t frame_max)
 
 bool aof_select_write(struct aof *a)
 {
-    char text[REQUEST_SELECT_SIZE];
-    if (a->select_due &&
-        aof_append_text(a, slice_from(text, request_print_select(text, a->first_database))))
-        a->select_due = false;
+    char select[REQUEST_SELECT_SIZE], text[COPY_TEXT_SIZE + REQUEST_SELECT_SIZE];
+    if (!a->select_due)
+        return true;
+    size_t select_len = request_print_select(select, a->first_database);
+    size_t len = local_annotation_print(select_len, text).len;
+    memcpy(text + len, select, select_len);
+    a->select_due = !aof_append_text(a, slice_from(text, len + select_len));
     return !a->select_due;
 }
 

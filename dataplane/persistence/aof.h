@@ -69,6 +69,7 @@ struct aof_label {
 struct aof_lineage {
     struct node *node;
     uint64_t version;     /* 1 + that of the live history in the last annotation; 0: one is due */
+    uint64_t deferred;    /* the same for the last one whose annotation waits for a command */
     uint64_t next_branch; /* the offset in the log at which the next one is due */
     bool is_new_file;     /* it follows a cut, and has no such annotation yet */
     bool advances, is_resumable; /* as in struct copy_cursor, at the end of the file */

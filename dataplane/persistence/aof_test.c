@@ -618,7 +618,7 @@ static void test_short_writes_continue_after_a_full_disk(void **state)
 {
     backlog_add();
     write_max = BLOCK_BYTES * 3 / 2;
-    space = 7 * BLOCK_BYTES + 100;
+    space = 7 * BLOCK_BYTES + 200;
     paused = false;
     wait_info("aof_last_write_status:err\r\n");
     write_max = BLOCK_BYTES / 3;
@@ -630,7 +630,7 @@ static void test_short_writes_continue_after_a_full_disk(void **state)
 static void test_a_full_disk_keeps_the_whole_blocks_of_a_write(void **state)
 {
     backlog_add();
-    space = 7 * BLOCK_BYTES + 100;
+    space = 7 * BLOCK_BYTES + 200;
     paused = false;
     wait_info("aof_last_write_status:err\r\n");
     backlog_expect(7 * BLOCK_BYTES + NOTE_BYTES);

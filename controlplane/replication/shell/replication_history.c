@@ -1,5 +1,6 @@
 /* Keeps the history of the data in memory (live_history.h) in step with the replication ID. */
 #include <string.h>
+#include "clock.h"
 #include "replication_private.h"
 
 static struct history_point point_now(const struct repl_shell *s)
@@ -27,7 +28,7 @@ static bool is_logged(const struct repl_shell *s)
 static void branch_begin(struct repl_shell *s, uint64_t start, bool is_ordered)
 {
     struct history_record *r = &s->history;
-    struct history_branch branch = {.is_ordered = is_ordered};
+    struct history_branch branch = {0};
     r->is_logged = is_logged(s);
     r->changes_before = point_now(s).changes;
     if (r->is_logged)
@@ -35,6 +36,8 @@ static void branch_begin(struct repl_shell *s, uint64_t start, bool is_ordered)
     else
         repl_id_make(branch.id, &s->rng);
     history_push(&r->history, branch);
+    if (is_ordered)
+        history_order(&r->history, clock_wall_ms());
     memmove(&r->starts[1], &r->starts[0], sizeof(r->starts) - sizeof(r->starts[0]));
     r->starts[0] = start;
     s->history_changed = true;
@@ -87,9 +90,11 @@ void repl_history_follow(struct repl_shell *s)
     uint64_t log_restarts = point_now(s).log_restarts;
     bool is_primary = !f->follows || (r->history.is_primary && !f->copied);
     bool is_resumable = (!f->follows || f->known) && s->host.can_resume_after_crash;
-    if (!s->history_changed && r->log_restarts == log_restarts &&
+    bool is_shared = !s->ids.unheard || r->history.branches[0].ordered_s != 0;
+    if (!s->history_changed && r->log_restarts == log_restarts && r->is_shared == is_shared &&
         r->history.is_primary == is_primary && r->is_resumable == is_resumable)
         return;
+    r->is_shared = is_shared;
     r->log_restarts = log_restarts;
     r->history.is_primary = is_primary;
     r->is_resumable = is_resumable;

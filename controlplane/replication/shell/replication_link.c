@@ -363,9 +363,12 @@ static void guard_prepare(struct repl_shell *s, struct primary_link *link, bool 
     struct repl_following *f = &s->following;
     const struct config *c = config_get();
     link->history = repl_history_now(s);
-    if (c->empty_primary_restart == EMPTY_PRIMARY_SERVE)
+    bool is_unordered = (f->copied || f->restored) && !is_trusted;
+    if (c->empty_primary_restart == EMPTY_PRIMARY_SERVE) {
+        link->tolerates_loss = is_unordered;
         return;
-    link->cautious = (f->copied || f->restored) && !is_trusted;
+    }
+    link->cautious = is_unordered;
     bool has_persistence = c->appendonly || c->save[0] != '\0';
     if (!has_persistence || (is_trusted && c->sync_replication != SYNC_MODE_NO))
         return;

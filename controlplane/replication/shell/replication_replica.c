@@ -164,6 +164,12 @@ void repl_shell_loaded(struct repl_shell *s, const char *replid, int64_t offset,
         if (!f->follows)
             repl_ids_shift(&s->ids, &s->rng, (uint64_t)offset);
     }
+    if (loaded.count == 0 &&
+        !f->follows) { /* to its replicas, the file is this node's first write */
+        char id[REPL_ID_SIZE + 1];
+        repl_id_make(id, &s->rng);
+        history_end_at(&loaded, id, 1);
+    }
     if (has_position && f->follows)
         repl_history_adopt(s, &loaded);
     else
@@ -273,7 +279,10 @@ static bool request_apply(struct repl_shell *s, const struct admin_request *requ
         return false;
     if (!is_no_one(words) && !target_parse(words, host, &port, error))
         return false;
-    *already = strcasecmp(f->host, host) == 0 && f->port == port && !replica_is_stuck(f->step);
+    /* While the link is down, the command also accepts a primary that has lost writes. */
+    bool may_refuse = (f->copied || f->restored) && s->view.link != REPL_LINK_CONNECTED;
+    *already = strcasecmp(f->host, host) == 0 && f->port == port && !replica_is_stuck(f->step) &&
+               (host[0] == '\0' || !may_refuse);
     if (*already)
         return true;
     config_tell(host[0] != '\0' ? words : &none, host[0] != '\0' ? 2 : 1);

@@ -248,12 +248,13 @@ static void database_follow(struct repl_log *l, uint16_t database)
         atomic_store_explicit(&l->database, database, memory_order_release);
 }
 
-/* Call when space for the bytes has just been reserved. The sequencer does not read those of an
- * lcore's commands, which are in another core's cache. */
-static void written_advance(struct repl_log *l, struct slice bytes, bool has_commands)
+/* Call when space for the bytes has just been reserved. commands: as in struct repl_part. Those of
+ * an lcore may be in another core's cache, so the sequencer reads them only for a single one. */
+static void written_advance(struct repl_log *l, struct slice bytes, uint32_t commands)
 {
     uint64_t start = byte_chain_reserved_end(l->chain) - bytes.len;
-    for (size_t len; !has_commands && (len = heartbeat_last_len(bytes)) > 0;)
+    bool may_be_idle = commands == 0 || (commands == 1 && heartbeat_is_message(bytes));
+    for (size_t len; may_be_idle && (len = idle_command_last_len(bytes)) > 0;)
         bytes.len -= len;
     if (bytes.len > 0)
         atomic_store_explicit(&l->written, start + bytes.len, memory_order_relaxed);
@@ -270,7 +271,7 @@ static bool bytes_place(struct repl_log *l, struct merge *m, size_t len)
         return false;
     copy->from = part->bytes + part->skip + l->part_done;
     copy->len = len;
-    written_advance(l, slice_from(copy->from, len), part->commands > 0);
+    written_advance(l, slice_from(copy->from, len), part->commands);
     m->copy_count++;
     m->bytes_left -= len;
     l->part_done += len;
@@ -393,7 +394,7 @@ static bool append_directly(struct repl_log *l, uint64_t seq, struct slice raw, 
         return false;
     if (l->placed + 1 == seq && span_is_available(l) &&
         byte_chain_reserve(l->chain, raw.len, &copy.to)) {
-        written_advance(l, raw, false);
+        written_advance(l, raw, 0);
         database_follow(l, database);
         bundle_placed(l);
         span = span_add(l, NULL);

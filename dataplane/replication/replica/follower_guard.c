@@ -72,8 +72,9 @@ static bool refuses(struct follower *f, enum history_relation relation,
     const struct copy_history *own = &f->link->history;
     if (!f->link->cautious || history_is_overruled(own, other))
         return false;
-    /* Only an operator or a failover makes a primary a replica. */
-    if (relation == HISTORY_UNKNOWN ? !seems_emptied(f, keys) : own->is_primary)
+    /* An operator has made this primary a replica, unless its file predates its promotion. */
+    bool was_demoted = own->is_primary && !history_is_overruled(other, own);
+    if (relation == HISTORY_UNKNOWN ? !seems_emptied(f, keys) : was_demoted)
         return false;
     if (relation == HISTORY_AHEAD && !other->is_primary &&
         strcmp(own->branches[0].id, other->branches[0].id) == 0) {
@@ -102,7 +103,8 @@ enum guard_verdict follower_guard(struct follower *f, const struct rdb_load_info
     if (may_lose && refuses(f, relation, &other, payload->keys))
         return GUARD_REFUSED;
     other.is_primary = false;
-    other.branches[0].is_ordered |= may_lose; /* this node's own replicas then follow it */
+    if (may_lose && !link->tolerates_loss) /* this node's own replicas then follow it */
+        history_order(&other, f->worker->now_ms);
     link->history = other;
     return may_lose && link->discarded_file[0] != '\0' ? GUARD_KEEP_FIRST : GUARD_REPLACE;
 }

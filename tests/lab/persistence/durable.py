@@ -213,6 +213,9 @@ def full_replica():
     with disk(NODE, "fill_disk"):
         all_held({"SET": send(NODE, "SET k 1")})
         ok(NODE, "REPLICAOF", OTHER.host, 6379)
+        time.sleep(2)
+        expect("its keys, which it cannot save", field(NODE, "keyspace", "db0")[:7], "keys=1,")
+        ok(NODE, "CONFIG", "SET", "empty-primary-restart", "serve")
         within(5, "the resync ends", lambda: field(NODE, "replication", "master_link_status") == "up")
         time.sleep(1)
         expect("aof_stalled", field(NODE, "persistence", "aof_stalled"), "1")

@@ -130,7 +130,55 @@ def lost_files_while_both_are_down():
     expect("its keys", keys(REPLICA, "old"), 1000)
 
 
+def promoted_without_config_rewrite():
+    begin()
+    ok(REPLICA, "REPLICAOF", "NO", "ONE")
+    write(REPLICA, "new", 10)
+    REPLICA.stop()
+    REPLICA.start()
+    await_refusal(REPLICA)
+    expect("the later keys", keys(REPLICA, "new"), 10)
+
+
+def serve_above_a_chain():
+    begin()
+    follow(THIRD, REPLICA)
+    ok(REPLICA, "CONFIG", "SET", "empty-primary-restart", "serve")
+    roll_back(PRIMARY, lambda: (write_new(), await_copy(THIRD, PRIMARY)))
+    await_refusal(THIRD)
+    expect("the later keys", [keys(REPLICA, "new"), keys(THIRD, "new")], [0, 10])
+
+
+def crash_before_the_annotation():
+    begin()
+    REPLICA.kill()
+    [path] = REPLICA.file("appendonlydir").glob("*.incr.aof")
+    data = path.read_bytes()
+    path.write_bytes(data[:data.rindex(b"#SUM:", 0, data.index(b"#RESUME"))])
+    PRIMARY.kill()
+    files_remove(PRIMARY)
+    PRIMARY.start()
+    write(PRIMARY, "other", 5000)
+    REPLICA.start()
+    await_refusal(REPLICA)
+
+
 # ---- the replica follows ----
+
+def early_order():
+    begin("repl-diskless-sync-delay 5")
+    roll_back(PRIMARY, write_new)
+    ok(REPLICA, "REPLICAOF", PRIMARY.host, PRIMARY.port)
+    await_copy(REPLICA, PRIMARY)
+
+
+def restarts_without_writes():
+    begin()
+    for node, end in (PRIMARY, PRIMARY.stop), (REPLICA, REPLICA.stop), (PRIMARY, PRIMARY.kill):
+        end()
+        node.start()
+        await_copy(REPLICA, PRIMARY)
+
 
 def crashes_need_no_full_resync():
     begin()
@@ -147,11 +195,20 @@ def crashes_need_no_full_resync():
 
 def heartbeats_are_no_writes():
     begin(*RDB_ONLY, "repl-ping-replica-period 1")
-    ok(PRIMARY, "SAVE")
-    time.sleep(3)
-    PRIMARY.kill()
-    PRIMARY.start()
-    await_copy(REPLICA, PRIMARY)
+    REPLICA.append("slotwire.conf", "appendonly yes")
+    ok(REPLICA, "CONFIG", "SET", "appendonly", "yes")
+    for end in None, REPLICA.stop, REPLICA.kill:
+        ok(PRIMARY, "SAVE")
+        for _ in range(3):
+            PRIMARY.call("PUBLISH", "__sentinel__:hello", "10.77.0.9,26379")
+            time.sleep(1)
+        if end:
+            end()
+        PRIMARY.kill()
+        PRIMARY.start()
+        if end:
+            REPLICA.start()
+        await_copy(REPLICA, PRIMARY)
     expect("files", discarded(REPLICA), [])
 
 
@@ -175,9 +232,12 @@ def restore_reaches_a_chain():
     shutil.move(PRIMARY.file("dump.rdb"), PRIMARY.file("backup.rdb"))
     write(PRIMARY, "new", 1000)
     await_copy(THIRD, PRIMARY)
-    PRIMARY.stop()
+    REPLICA.stop()
     shutil.move(PRIMARY.file("backup.rdb"), PRIMARY.file("dump.rdb.restore"))
-    PRIMARY.start()
+    for _ in range(2):
+        PRIMARY.stop()
+        PRIMARY.start()
+    REPLICA.start()
     await_copy(THIRD, PRIMARY)
     expect("the keys", [keys(THIRD, "backup"), keys(THIRD, "new")], [1, 0])
 
@@ -205,8 +265,9 @@ def former_primary_with_swapdb():
 
 
 CASES = [older_aof, older_rdb_with_new_writes, writes_before_the_first_replica, lost_files_while_both_are_down,
-         crashes_need_no_full_resync, heartbeats_are_no_writes, flushall_and_restart, restore_reaches_a_chain,
-         former_primary, former_primary_with_swapdb]
+         promoted_without_config_rewrite, serve_above_a_chain, crash_before_the_annotation, early_order,
+         restarts_without_writes, crashes_need_no_full_resync, heartbeats_are_no_writes, flushall_and_restart,
+         restore_reaches_a_chain, former_primary, former_primary_with_swapdb]
 CONFIGS = {node: node.file("slotwire.conf").read_text() for node in NODES}
 
 
