@@ -12,7 +12,7 @@ static struct text scratch;
 
 static void files_require(const struct server *n, const char *damage)
 {
-    if (damage != NULL && !n->files_lost)
+    if (damage != NULL && !n->files_lost && !n->has_changed_bit)
         fail("the files would not load", "after a power cut of %s now: %s", n->name, damage);
 }
 

@@ -305,16 +305,17 @@ static void bits_change(struct server *n, uint64_t ns)
 {
     note("%s is killed for %.3f s, and a bit of its AOF changes", n->name, seconds(ns));
     kill_with_loss(n);
-    bool is_changed = bit_flip(n->host->disk);
+    n->has_changed_bit = bit_flip(n->host->disk);
     sleep_ns(ns);
     node_start(n);
-    while (is_changed && node_is_running(n) && !n->has_loaded)
+    while (n->has_changed_bit && node_is_running(n) && !n->has_loaded)
         sleep_ns(10 * MS);
-    if (node_is_running(n))
-        return;
-    if (disk_find(n->host->disk, "/appendonlydir/appendonly.aof.manifest") != NULL)
+    bool has_exited = !node_is_running(n);
+    if (has_exited && disk_find(n->host->disk, "/appendonlydir/appendonly.aof.manifest") != NULL)
         data_files_remove(n);
-    node_start(n);
+    n->has_changed_bit = false;
+    if (has_exited)
+        node_start(n);
 }
 
 /* Replaces the files, or overwrites only those that have data. */

@@ -26,8 +26,9 @@ struct server {
     bool files_replaced;        /* by a fault of this episode */
     bool files_lost;            /* under the running node, which has yet to restore them */
     const struct inode *deleted_conf; /* the nodes.conf that such a fault has deleted */
-    bool resynced;                    /* in this episode, and its AOF may still lack the new base */
-    bool has_loaded;                  /* its files, since it started */
+    bool has_changed_bit; /* in its AOF, until the node or the operator has dealt with it */
+    bool resynced;        /* in this episode, and its AOF may still lack the new base */
+    bool has_loaded;      /* its files, since it started */
     bool is_arbiter;
     bool is_old;              /* it starts without shard records, like release 0.6.0 */
     bool is_listed;           /* it is meant to be in the cluster; only reconcile omits nodes */
