@@ -9,9 +9,9 @@
  *   gone      lcore -> control   the connection has ended; may come before the answer
  *   released  control -> lcore   last of all: the lcore frees the seat
  *
- * Each at most once. The lcore makes and frees the seat, the control thread those that are left when
- * the lcores have ended; a field belongs to the side that writes it
- * until its mail was posted. Memory ordering: mail_post() and its receiver's acquire. */
+ * Each at most once. The lcore makes and frees the seat, the control thread those that are left
+ * when the lcores have ended; a field belongs to the side that writes it until its mail was posted.
+ * Memory ordering: mail_post() and its receiver's acquire. */
 #pragma once
 #include <stdbool.h>
 #include <stdint.h>
@@ -43,13 +43,13 @@ struct replica_seat {
     void (*control_run)(struct replica_seat *seat, struct seat_mail *mail, void *control);
     /* With ask. */
     struct repl_replica_info card;
-    char id[REPL_ID_SIZE + 1]; /* "": everything is wanted */
+    char id[REPL_ID_SIZE + 1];      /* "": everything is wanted */
     char node_id[REPL_ID_SIZE + 1]; /* a cluster node's or a random one; "": not announced */
-    int64_t offset;            /* of the first byte wanted, from 1 on */
-    bool takeover;             /* our primary: it wants to follow us from now on */
-    bool eof;                  /* it takes payloads that end with a mark */
-    bool valkey;               /* it needs snapshots in Valkey's format */
-    bool by_slot;              /* it can take a resync by slot (migration/export/export.h) */
+    int64_t offset;                 /* of the first byte wanted, from 1 on */
+    bool takeover;                  /* our primary: it wants to follow us from now on */
+    bool eof;                       /* it takes payloads that end with a mark */
+    bool valkey;                    /* it needs snapshots in Valkey's format */
+    bool by_slot;                   /* it can take a resync by slot (migration/export/export.h) */
     /* With ask, for dual-channel sync. */
     bool dual;                   /* it may be answered with REPLICA_DUAL */
     uint64_t rdb_client_id;      /* of its RDB channel; 0: it has none */
@@ -58,9 +58,9 @@ struct replica_seat {
     enum replica_answer answered;
     unsigned place; /* in repl_shared; REPL_PLACE_NONE: refused */
     char replid[REPL_ID_SIZE + 1];
-    uint64_t from; /* bytes that it has, or will have with the payload */
+    uint64_t from;     /* bytes that it has, or will have with the payload */
     uint16_t database; /* that the stream has selected at the snapshot's cut */
-    bool file;     /* the payload comes with complete, and goes behind its length */
+    bool file;         /* the payload comes with complete, and goes behind its length */
     struct chain_reader log, payload;
     char error[REPLICA_ERROR_SIZE];
     /* With complete. */
@@ -73,6 +73,7 @@ struct replica_seat {
     /* Its last acknowledgement had NOBASE. The lcore stores it before that ack_offset, and the
      * control thread loads it afterwards; all seq_cst. */
     _Atomic(bool) lacks_base;
+    _Atomic(bool) takes_idle; /* LINK_IDLE_BYTE; w: the lcore, relaxed */
 };
 
 /* All zero but for the mails' ways back. NULL: out of memory. */

@@ -6,6 +6,10 @@
 
 #define HEARTBEAT_PING "*1\r\n$4\r\nPING\r\n"
 #define HEARTBEAT_GETACK "*3\r\n$8\r\nREPLCONF\r\n$6\r\nGETACK\r\n$1\r\n*\r\n"
+/* A byte on a link that is no part of the stream, so no AOF stores it. It replaces PING for a
+ * replica that has asked for it, and is sent only when that replica has acknowledged all earlier
+ * bytes. */
+constexpr uint8_t LINK_IDLE_BYTE = 0x16;
 
 static inline bool bytes_end_with(struct slice bytes, const char *text)
 {

@@ -405,6 +405,19 @@ void repl_shell_snapshot(struct repl_shell *s, struct snapshot_news *news)
 
 /* ---- from time to time ---- */
 
+/* A PING would be written to the AOF of every node of an idle shard. */
+static bool idle_byte_suffices(const struct repl_shell *s)
+{
+    const struct primary_log log = s->host.log(s->host.arg);
+    for (unsigned i = 0; i < REPL_REPLICAS_MAX; i++) {
+        if (s->seats[i] != NULL &&
+            !(atomic_load_explicit(&s->seats[i]->takes_idle, memory_order_relaxed) &&
+              repl_replica_has(&s->host.shared->replicas[i], log.end)))
+            return false;
+    }
+    return !log.exporting;
+}
+
 /* So that replicas know that we are there. What a replica passes on is its primary's stream alone.
  */
 static void ping(struct repl_shell *s, uint64_t now_us)
@@ -414,7 +427,7 @@ static void ping(struct repl_shell *s, uint64_t now_us)
         return;
     s->pinged_us = now_us;
     if (s->view.role == REPL_ROLE_PRIMARY && s->view.failover == REPL_FAILOVER_NONE &&
-        repl_replicas_count(s->host.shared) > 0)
+        repl_replicas_count(s->host.shared) > 0 && !idle_byte_suffices(s))
         s->host.log_append(s->host.arg, slice_str(HEARTBEAT_PING));
 }
 

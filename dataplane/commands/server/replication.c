@@ -116,8 +116,8 @@ static enum conf conf_number(struct call *c, struct replica_link *link, struct s
     return CONF_SET;
 }
 
-/* ACK offset [FACK offset] [SYNC incarnation] [NOBASE 1]. Redis has FACK since 7.2, and ignores the
- * others. An acknowledgement has no reply. */
+/* ACK offset [FACK offset] [SYNC incarnation] [NOBASE 1] [IDLE 0|1]. Redis has FACK since 7.2, and
+ * ignores the others. IDLE holds until it is changed. An acknowledgement has no reply. */
 static enum conf conf_ack(const struct call *c, struct replica_link *link, struct slice value)
 {
     int64_t offset, stored = 0;
@@ -130,6 +130,9 @@ static enum conf conf_ack(const struct call *c, struct replica_link *link, struc
         if (slice_equal_word(name, "sync") && !parse_u64(number, &incarnation))
             incarnation = 0;
         lacks_base |= slice_equal_word(name, "nobase");
+        if (slice_equal_word(name, "idle") && link->seat)
+            atomic_store_explicit(&link->seat->takes_idle, slice_equal(number, slice_str("1")),
+                                  memory_order_relaxed);
     }
     if (!(c->session->flags & SESSION_REPLICA) || !parse_i64(value, &offset) || offset < 0)
         return CONF_SILENT;

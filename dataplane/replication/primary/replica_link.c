@@ -7,6 +7,7 @@
 #include "cluster_view.h"
 #include "due.h"
 #include "functions.h"
+#include "heartbeats.h"
 #include "log.h"
 #include "metrics.h"
 #include "module_keys.h"
@@ -718,6 +719,17 @@ static void newline(struct replica_link *link)
     link_say(link, "\n", 1);
 }
 
+static void idle_byte_send(struct replica_link *link)
+{
+    const struct worker *w = link->session->worker;
+    if (link->phase != REPLICA_PHASE_ONLINE || w->now_us < link->newline_due_us ||
+        !atomic_load_explicit(&link->seat->takes_idle, memory_order_relaxed) ||
+        atomic_load(&replica_place(link)->ack_offset) != link->seat->log.offset)
+        return;
+    link->newline_due_us = w->now_us + (uint64_t)w->config->repl_ping_replica_period_s * 1000000;
+    link_say(link, &(char){LINK_IDLE_BYTE}, 1);
+}
+
 static void sync_progress_log(struct replica_link *link)
 {
     const double mb = 1024 * 1024;
@@ -748,6 +760,7 @@ void replica_links_cron(struct worker *w)
         if (!link->seat || link->session->flags & SESSION_CLOSING)
             continue;
         newline(link);
+        idle_byte_send(link);
         sync_progress_log(link);
         const char *why = replica_limits_broken(link);
         if (why)

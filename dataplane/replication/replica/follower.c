@@ -69,7 +69,10 @@ static void ack_send(struct follower *f)
     if (!f->tcp)
         return;
     struct reply r = {.out = &f->tcp->out, .protocol = 2};
-    unsigned options = (unsigned)((stored > 0) + (incarnation != 0) + lacks_base);
+    /* This node's own replicas need the PINGs of the stream. */
+    bool takes_idle = incarnation != 0 && repl_replicas_count(&f->worker->node->repl) == 0;
+    bool idle_changes = takes_idle != f->takes_idle;
+    unsigned options = (unsigned)((stored > 0) + (incarnation != 0) + lacks_base + idle_changes);
     reply_array(&r, 3 + 2 * options);
     reply_bulk_str(&r, "REPLCONF");
     reply_option(&r, "ACK", applied);
@@ -82,6 +85,9 @@ static void ack_send(struct follower *f)
     }
     if (lacks_base)
         reply_option(&r, "NOBASE", 1);
+    if (idle_changes)
+        reply_option(&r, "IDLE", takes_idle);
+    f->takes_idle = takes_idle;
     f->tcp->ops->kick(f->tcp);
 }
 

@@ -9,6 +9,7 @@
 #include "dispatch.h"
 #include "follower_batch.h"
 #include "hash_slots.h"
+#include "heartbeats.h"
 #include "log.h"
 #include "metrics.h"
 #include "park.h"
@@ -80,7 +81,9 @@ bool follower_receive(struct follower *f)
     if (f->read)
         return file_receive(f);
     while (got < FOLLOWER_RECEIVE_BYTES && (piece = follower_peek(f)).len > 0) {
-        if (!follower_bytes_add(f, piece)) {
+        if (likely_false(f->applied == f->len && piece.data[0] == LINK_IDLE_BYTE)) {
+            piece.len = 1;
+        } else if (!follower_bytes_add(f, piece)) {
             follower_fail(f, FOLLOWER_GOES_ON, "no memory for a command of %zu bytes", f->len);
             return false;
         }

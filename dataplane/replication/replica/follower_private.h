@@ -31,6 +31,7 @@ struct follower {
     bool end_asked;
     bool gone_due; /* link->gone is posted when the running batch has finished */
     uint64_t heard_us, told_us;
+    bool takes_idle;                 /* it has asked the primary for LINK_IDLE_BYTE */
     uint64_t acked_as, acked_offset; /* the last acknowledgement for synchronous replication */
     uint64_t ack_sent, ack_wanted;   /* offsets; the first is less until the AOF is synced */
     uint64_t refused_us;             /* when the log was told last of a command that failed */

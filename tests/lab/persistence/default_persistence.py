@@ -2,6 +2,7 @@
 """A node without a directive about persistence keeps each acknowledged write, and never serves damaged or older data.
 
 The arguments select cases by name. Those that cut the power need a simulated lab."""
+import contextlib
 import shutil
 import time
 
@@ -9,6 +10,7 @@ from tests.lib.cluster import await_link, expect, ok, within
 from tests.lib.resp import encode
 from tests.lib.sites import NODES, await_reply, boot, run_cases
 from tests.lib.standby import clusters
+from tests.lib.stock import field
 from tests.lib.sync import await_in_sync
 
 NODE = NODES[0]
@@ -38,7 +40,7 @@ def flip(path, at, bit=3):
 def rewrite(node=NODE):
     node.call("BGREWRITEAOF")
     within(30, "the rewrite ends", lambda: all(
-        field in node.call("INFO", "persistence") for field in (b"aof_rewrite_in_progress:0", b"aof_rewrite_scheduled:0")))
+        line in node.call("INFO", "persistence") for line in (b"aof_rewrite_in_progress:0", b"aof_rewrite_scheduled:0")))
 
 
 def crash():
@@ -203,6 +205,30 @@ def damaged_primary():
     expect_refused("The files were not changed", replica)
 
 
+def idle_cluster():
+    """It writes nothing to its disks, and keeps its links. A replica's own replica still gets its PINGs."""
+    cluster, = clusters((3, 1, "cluster-enabled yes", "repl-diskless-sync-delay 0", "repl-ping-replica-period 1",
+                         "repl-timeout 4"))
+    primary, replica = cluster.nodes[0], cluster.nodes[3]
+
+    def files():
+        return {path: path.read_bytes() for node in cluster.nodes for path in [increment(node), node.file("nodes.conf")]}
+
+    await_in_sync(primary, 1)
+    for value in 1, 2:
+        expect("INCR", primary.call("INCR", "b"), value)
+        time.sleep(15)
+        before = files()
+        time.sleep(10)
+        expect("changed files", [path for path, data in files().items() if data != before[path]], [])
+    expect("resyncs", [field(primary, name) for name in ("sync_full", "sync_partial_ok")], ["1", "0"])
+    offset = field(primary, "master_repl_offset")
+    expect("the replica's offset", field(replica, "master_repl_offset"), offset)
+    with contextlib.closing(replica.new_client()) as chained:
+        chained.call("PSYNC", field(primary, "master_replid"), int(offset) + 1)
+        within(5, "the stream has a PING", lambda: field(replica, "master_repl_offset") != offset)
+
+
 def backup():
     """Returns an RDB file in which the key has the value 'backup'."""
     boot(NODE)
@@ -275,4 +301,4 @@ def older_aof():
 
 
 run_cases(crash, power_cut, cache, changed_bits, changed_length, torn_writes, edited_file, damaged_replica, replica_without_data,
-          damaged_primary, placed_while_stopped, placed_while_running, newer_aof, older_aof)
+          damaged_primary, idle_cluster, placed_while_stopped, placed_while_running, newer_aof, older_aof)
