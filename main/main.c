@@ -690,6 +690,7 @@ static int config_run(int argc, char **argv, bool test_only, struct config_trace
     warnings_add(config, trace);
     if (test_only)
         return config_test(config, trace);
+    config_args_hide(argc, argv);
     if (!background(config, trace, err, sizeof(err)) || !config_apply_boot(config, err)) {
         config_free(config);
         return fail_placed(trace, err);

@@ -36,6 +36,8 @@ struct primary_link {
     bool full; /* a payload comes first */
     /* With full. No operator or failover has ordered it, so it is refused if it lacks writes. */
     bool cautious;
+    bool
+        is_synchronous; /* with full: the shard's record has chosen the primary, and replies wait */
     bool tolerates_loss;         /* instead of cautious, because of empty-primary-restart serve */
     struct copy_history history; /* with full: of the node's data, so the payload's after synced */
     char

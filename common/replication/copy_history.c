@@ -5,6 +5,7 @@
 #include <string.h>
 #include "check.h"
 
+enum : unsigned { FLAG_ROOT = 1, FLAG_LOSSLESS = 2 };
 enum answer : uint8_t { ANSWER_YES, ANSWER_NO, ANSWER_UNKNOWN };
 
 static const struct history_branch *branch_find(const struct copy_history *h, const char *id)
@@ -65,12 +66,53 @@ enum history_relation history_compare(const struct copy_history *own,
     return HISTORY_UNKNOWN;
 }
 
+bool history_is_related(const struct copy_history *a, const struct copy_history *b)
+{
+    return common_find(a, 0, b) != nullptr;
+}
+
+/* Returns how many of its newest branches the other history lacks. */
+static unsigned newer_count(const struct copy_history *h, const struct copy_history *other)
+{
+    unsigned count = 0;
+    while (count < h->count && !branch_find(other, h->branches[count].id))
+        count++;
+    return count;
+}
+
+/* Returns the time of the latest order among those branches, or 0. */
+static uint32_t newer_order_s(const struct copy_history *h, const struct copy_history *other)
+{
+    uint32_t latest_s = 0;
+    for (unsigned i = newer_count(h, other); i-- > 0;)
+        latest_s = h->branches[i].ordered_s > latest_s ? h->branches[i].ordered_s : latest_s;
+    return latest_s;
+}
+
 bool history_is_overruled(const struct copy_history *own, const struct copy_history *other)
 {
-    for (unsigned i = 0; i < other->count && !branch_find(own, other->branches[i].id); i++)
-        if (other->branches[i].ordered_s > own->forgotten_order_s)
-            return true;
-    return false;
+    uint32_t order_s = newer_order_s(other, own);
+    return order_s > own->forgotten_order_s && order_s >= newer_order_s(own, other);
+}
+
+bool history_lacks_only_unacknowledged(const struct copy_history *own,
+                                       const struct copy_history *other)
+{
+    unsigned count = newer_count(other, own);
+    return count > 0 && count < other->count && other->branches[count - 1].is_lossless;
+}
+
+bool history_continues(const struct copy_history *earlier, const struct copy_history *later)
+{
+    unsigned at = 0, count = newer_count(later, earlier);
+    while (at < count && later->branches[at].written == 0)
+        at++;
+    if (at < count || earlier->count == 0 || at == later->count)
+        return at == count && earlier->count == 0;
+    const struct history_branch *last = &earlier->branches[0], *same = &later->branches[at];
+    /* A branch without a log counts further changes until the next one begins. */
+    return strcmp(same->id, last->id) == 0 &&
+           (same->end == last->end || (at > 0 && same->end > last->end));
 }
 
 void history_push(struct copy_history *h, struct history_branch branch)
@@ -113,9 +155,10 @@ struct slice copy_history_print(const struct copy_history *h, char text[HISTORY_
     size_t len = (size_t)snprintf(text, HISTORY_TEXT_SIZE, "%c:%" PRIx32, h->is_primary ? 'P' : 'R',
                                   h->forgotten_order_s);
     for (const struct history_branch *b = h->branches; b < h->branches + h->count; b++)
-        len += (size_t)snprintf(text + len, HISTORY_TEXT_SIZE - len,
-                                ",%s:%" PRIx64 ":%" PRIx64 ":%" PRIx32 ":%d", b->id, b->end,
-                                b->written, b->ordered_s, b->is_root);
+        len += (size_t)snprintf(
+            text + len, HISTORY_TEXT_SIZE - len, ",%s:%" PRIx64 ":%" PRIx64 ":%" PRIx32 ":%u",
+            b->id, b->end, b->written, b->ordered_s,
+            (b->is_root ? FLAG_ROOT : 0) | (b->is_lossless ? FLAG_LOSSLESS : 0));
     return slice_from(text, len);
 }
 
@@ -144,7 +187,9 @@ struct copy_history copy_history_parse(struct slice text)
         b->end = field_read(&at);
         b->written = field_read(&at);
         b->ordered_s = (uint32_t)field_read(&at);
-        b->is_root = field_read(&at) != 0;
+        uint64_t flags = field_read(&at);
+        b->is_root = flags & FLAG_ROOT;
+        b->is_lossless = flags & FLAG_LOSSLESS;
     }
     bool is_valid = h.count > 0 && slice_equal(copy_history_print(&h, expected), text);
     return is_valid ? h : (struct copy_history){0};

@@ -6,7 +6,7 @@
  * COPY_HISTORY_AUX of an RDB file, and in the annotations of copy_position.h in an AOF. Its text is
  * the role (P or R) and `forgotten_order_s`, followed by the branches, newest first:
  *
- *   P:TIME,ID:END:WRITTEN:ORDERED:ROOT,...      hexadecimal numbers
+ *   P:TIME,ID:END:WRITTEN:ORDERED:FLAGS,...      hexadecimal numbers
  *
  * Pure. Bound: the oldest branches beyond HISTORY_BRANCHES_MAX are forgotten. */
 #pragma once
@@ -22,7 +22,8 @@ constexpr size_t HISTORY_TEXT_SIZE = 11 + HISTORY_BRANCHES_MAX * (HISTORY_ID_SIZ
 struct history_branch {
     /* Its replication ID. A branch without a log has a random one, and counts changes. */
     char id[HISTORY_ID_SIZE + 1];
-    bool is_root; /* it began without data */
+    bool is_root;     /* it began without data */
+    bool is_lossless; /* it began with all acknowledged writes of the branch before it */
     /* The Unix time at which an operator or a failover chose it over all other copies; 0: never. */
     uint32_t ordered_s;
     uint64_t end;     /* the offset up to which this copy has it */
@@ -48,8 +49,16 @@ enum history_relation : uint8_t {
 
 enum history_relation history_compare(const struct copy_history *own,
                                       const struct copy_history *other);
-/* Returns true if the other copy has taken an ordered branch since the two were last alike. */
+/* Returns true if the two copies have a branch in common. */
+bool history_is_related(const struct copy_history *a, const struct copy_history *b);
+/* Returns true if the other copy has taken an ordered branch since the two were last alike, and
+ * this copy has no later order. */
 bool history_is_overruled(const struct copy_history *own, const struct copy_history *other);
+/* Returns true if the first branch that the other copy has taken since then is lossless. */
+bool history_lacks_only_unacknowledged(const struct copy_history *own,
+                                       const struct copy_history *other);
+/* Returns true if `later` is `earlier` with at most some more branches without writes. */
+bool history_continues(const struct copy_history *earlier, const struct copy_history *later);
 
 /* Adds the newest branch. */
 void history_push(struct copy_history *h, struct history_branch branch);

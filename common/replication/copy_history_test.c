@@ -76,6 +76,7 @@ static void only_a_later_order_overrules(void **state)
     assert_false(history_is_overruled(&later, &restarted));
     history_order(&restored, 6000);
     assert_true(history_is_overruled(&later, &restored));
+    assert_false(history_is_overruled(&restored, &promoted));
 }
 
 /* ---- against a model that lists each copy's writes ---- */
@@ -209,6 +210,19 @@ static void foreign_commands_void_the_history(void **state)
     assert_true(!later.is_resumable && later.history.count == 0);
 }
 
+static void a_file_continues_its_base(void **state)
+{
+    const struct copy_history base = rooted(1, 1000, 900), none = {0};
+    const struct copy_history restarted = with(base, branch(2, 0, 0));
+    const struct copy_history later = rooted(1, 2000, 2000),
+                              written = with(base, branch(2, 30, 30));
+    const struct copy_history fresh = rooted(1, 0, 0);
+    assert_true(history_continues(&base, &base) && history_continues(&base, &restarted));
+    assert_false(history_continues(&base, &later) || history_continues(&base, &written));
+    assert_false(history_continues(&restarted, &base) || history_continues(&none, &base));
+    assert_true(history_continues(&none, &fresh));
+}
+
 /* The AOF thread lags behind the log. */
 static void a_record_is_read_at_an_earlier_offset(void **state)
 {
@@ -235,6 +249,7 @@ int main(void)
         cmocka_unit_test(a_damaged_text_is_unknown),
         cmocka_unit_test(only_commands_of_the_log_advance_a_file),
         cmocka_unit_test(foreign_commands_void_the_history),
+        cmocka_unit_test(a_file_continues_its_base),
         cmocka_unit_test(a_record_is_read_at_an_earlier_offset),
     };
     return cmocka_run_group_tests(tests, nullptr, nullptr);

@@ -73,6 +73,7 @@ void copy_cursor_advance(struct copy_cursor *cursor, uint64_t file_offset)
     bytes -= local;
     if (cursor->advances)
         cursor->position.offset += bytes;
+    cursor->has_no_data &= bytes == 0;
     if (retreats || (bytes > 0 && !cursor->history_advances))
         history_forget(cursor);
     if (cursor->history_advances) {
@@ -93,7 +94,11 @@ static bool value_find(struct slice line, const char *head, struct slice *value)
 
 static void history_take(struct copy_cursor *cursor, struct slice text, bool is_resumable)
 {
-    cursor->history = copy_history_parse(text);
+    const struct copy_history stated = copy_history_parse(text);
+    bool is_comparable = cursor->history_file_offset == 0 && stated.count > 0 &&
+                         (cursor->history.count > 0 || cursor->has_no_data);
+    cursor->is_mismatched |= is_comparable && !history_continues(&cursor->history, &stated);
+    cursor->history = cursor->is_mismatched ? (struct copy_history){0} : stated;
     cursor->history_advances = cursor->history.count > 0;
     cursor->is_resumable = is_resumable && cursor->history_advances;
     cursor->history_file_offset = cursor->file_offset;
@@ -120,13 +125,16 @@ void copy_cursor_annotate(struct copy_cursor *cursor, struct slice line, uint64_
 
 void copy_cursor_rewind(struct copy_cursor *cursor)
 {
-    *cursor = (struct copy_cursor){.position = cursor->position, .history = cursor->history};
+    *cursor = (struct copy_cursor){.position = cursor->position,
+                                   .history = cursor->history,
+                                   .has_no_data = cursor->has_no_data,
+                                   .is_mismatched = cursor->is_mismatched};
 }
 
 void copy_cursor_finish(struct copy_cursor *cursor, uint64_t heartbeat_bytes, uint64_t foreign_end)
 {
     struct history_branch *newest = &cursor->history.branches[0];
-    if (foreign_end > cursor->history_file_offset)
+    if (foreign_end > 0 && foreign_end >= cursor->history_file_offset)
         history_forget(cursor);
     else if (cursor->history_bytes > heartbeat_bytes)
         newest->written = newest->end - heartbeat_bytes;

@@ -51,6 +51,8 @@ struct copy_cursor {
     uint64_t local_bytes; /* that are still to come */
     struct copy_history history;
     bool history_advances, is_resumable;
+    bool has_no_data;   /* no base and no command precedes the cursor */
+    bool is_mismatched; /* a file has not continued the one before it, so no annotation is true */
     uint64_t history_file_offset; /* of the last annotation with a history */
     uint64_t history_bytes;       /* by which the commands have advanced it */
 };

@@ -14,7 +14,7 @@ struct copy_history history_record_at(const struct history_record *r, struct his
     const uint64_t *start = r->starts;
     for (; h.count > 1 && *start > at.log_end; start++)
         history_pop(&h);
-    if (at.log_written > *start)
+    if (at.log_written > *start && at.log_end > *start)
         newest->written = at.log_written;
     history_end_at(&h, newest->id, at.log_end);
     return h;

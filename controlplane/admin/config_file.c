@@ -424,3 +424,21 @@ bool config_args_load(struct config *config, int argc, char *const *argv,
     }
     return true;
 }
+
+void config_args_hide(int argc, char **argv)
+{
+    bool is_secret = false, awaits_value = false;
+    for (int i = 0; i < argc; i++) {
+        char *value = argv[i];
+        if (is_directive(value) && !awaits_value) {
+            const struct slice name = slice_from(value + 2, strcspn(value + 2, " \t"));
+            int index = config_option_find(name);
+            is_secret = slice_equal_word(name, "user") ||
+                        (index >= 0 && config_option_flags(index) & SECRET);
+            value += 2 + name.len;
+        }
+        awaits_value = is_secret && value != argv[i] && *value == '\0';
+        if (is_secret)
+            memset(value, ' ', strlen(value));
+    }
+}

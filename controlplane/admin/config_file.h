@@ -37,6 +37,8 @@ bool config_text_load(struct config *config, const char *name, struct slice text
  * begin with "--", one argument may hold both the name and values, and "--save" alone means "". */
 bool config_args_load(struct config *config, int argc, char *const *argv,
                       struct config_trace *trace, char err[CONFIG_FILE_ERROR_SIZE]);
+/* Overwrites the values of the secret directives, which every user can otherwise read with ps. */
+void config_args_hide(int argc, char **argv);
 
 /* A whole file, at most CONFIG_FILE_MAX bytes, NUL behind them; the caller frees it. NULL: errno
  * says why (EFBIG: larger). */

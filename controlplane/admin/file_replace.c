@@ -17,7 +17,7 @@ bool file_replace(const char *path, const char *data, size_t len)
     char temporary[PATH_MAX];
     struct stat old;
     bool exists = stat(path, &old) == 0;
-    mode_t mode = exists ? old.st_mode & 0777 : DATA_FILE_MODE;
+    mode_t mode = exists ? old.st_mode & (S_IRWXU | S_IRWXG) : DATA_FILE_MODE;
     if (snprintf(temporary, sizeof(temporary), "%s.%d-XXXXXX", path, (int)getpid()) >=
         (int)sizeof(temporary)) {
         errno = ENAMETOOLONG;

@@ -4,7 +4,8 @@
 #pragma once
 #include <stddef.h>
 
-/* An existing file keeps its permissions, and under root also its owner; a new one is closed.
+/* An existing file keeps its permissions, except that other users lose theirs, because it may get a
+ * password. Under root, it also keeps its owner. A new one is closed.
  * Returns false, with errno set, on failure. The file is then unchanged, unless only the final sync
  * of the directory failed. */
 [[nodiscard]] bool file_replace(const char *path, const char *data, size_t len);

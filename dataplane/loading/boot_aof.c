@@ -11,6 +11,7 @@
 #include "aof_kept.h"
 #include "aof_leftovers.h"
 #include "aof_resume.h"
+#include "aof_shortened.h"
 #include "aof_stamps.h"
 #include "aof_tail.h"
 #include "barrier.h"
@@ -449,10 +450,34 @@ static bool file_open(struct boot_aof *b, const struct aof_file *file)
     return true;
 }
 
+/* Returns true after it has reported the failure. Only with appendfsync always has the AOF synced
+ * all that a save contains. In a cluster, the shard's record detects the loss. */
+static bool refuses_shortened(struct boot_aof *b)
+{
+    const struct aof *a = aof_of(b);
+    if (b->again || b->node->cluster || config_appendfsync() != AOF_SYNC_ALWAYS ||
+        !aof_is_shortened(a, &b->cursor.history))
+        return false;
+    log_warning("The append-only file has lost its end, because %s has later writes. To load the "
+                "RDB file, rename it to %s.restore. To load the AOF, move the RDB file out of dir. "
+                "Exiting.",
+                a->saved, a->saved);
+    b->ended = true;
+    b->failed(b->arg);
+    return true;
+}
+
 /* Applies the next file, or goes on with the last one. */
 static void file_next(struct boot_aof *b)
 {
     if (b->next == aof_of(b)->manifest.count) {
+        if (refuses_shortened(b))
+            return;
+        if (b->cursor.is_mismatched) {
+            log_warning("The files of the append-only file do not continue each other, so writes "
+                        "may be missing. It is rewritten from the loaded data");
+            atomic_store_explicit(&aof_of(b)->scheduled, true, memory_order_relaxed);
+        }
         aof_unlisted_clear(aof_of(b));
         if (!b->again)
             rdb_cover(b);
@@ -574,6 +599,7 @@ static bool files_begin(struct boot_aof *b)
     b->progress_due_us = clock_now_us() + PROGRESS_INTERVAL_US;
     if (file_at(b, 0)->type == AOF_BASE)
         return base_begin(b, file_at(b, 0));
+    b->cursor.has_no_data = true;
     file_next(b);
     return !b->ended;
 }

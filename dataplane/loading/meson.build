@@ -1,6 +1,6 @@
 inc_loading = include_directories('.')
 
-loading_lib = static_library('loading', 'aof_damage.c', 'aof_stamps.c', 'aof_tail.c', 'boot_aof.c', 'boot_load.c', 'boot_restore.c', 'reload_aof.c',
+loading_lib = static_library('loading', 'aof_damage.c', 'aof_shortened.c', 'aof_stamps.c', 'aof_tail.c', 'boot_aof.c', 'boot_load.c', 'boot_restore.c', 'reload_aof.c',
   include_directories: inc_loading,
   dependencies: repl_replica_dep)
 

@@ -49,7 +49,13 @@ static struct rdb_saves *saves_of(const struct worker *w)
 
 uint64_t rdb_changes_ever(const struct node *node)
 {
-    return ks_changes(node->workers[0]->ks->shared) + functions_generation(node->persistence);
+    return ks_changes(node->workers[0]->ks->shared) + functions_generation(node->persistence) +
+           atomic_load_explicit(&node->persistence->rdb_saves->swaps, memory_order_relaxed);
+}
+
+void rdb_swap_count(const struct node *node)
+{
+    atomic_fetch_add_explicit(&node->persistence->rdb_saves->swaps, 1, memory_order_relaxed);
 }
 
 static void succeed(struct rdb_saves *s, const struct save *save)

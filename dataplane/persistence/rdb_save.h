@@ -22,6 +22,7 @@ struct rdb_saves {
     _Atomic(int64_t) took_s;         /* duration of the last save; -1: none */
     _Atomic(uint64_t) count;         /* successful saves */
     _Atomic(uint64_t) changes_saved; /* key and function changes in the last file */
+    _Atomic(uint64_t) swaps;         /* SWAPDB commands, which change no key */
     _Atomic(bool) last;              /* the final save is running: no other snapshot starts */
     _Atomic(uint32_t) threads;       /* running threads of rdb_file_writer.h */
     _Atomic(bool) threads_stop;      /* asks those threads to exit */
@@ -68,7 +69,9 @@ bool rdb_discard_is_pending(const struct node *node);
 int64_t rdb_last_save_ms(const struct node *node);
 /* Marks the dataset as saved, because it has just been loaded from the file. */
 void rdb_saves_loaded(struct worker *w);
-/* Returns the number of changes to keys and functions since the start. Any thread. */
+/* Counts a SWAPDB as a change. Any thread. */
+void rdb_swap_count(const struct node *node);
+/* Returns the number of changes to keys, databases and functions since the start. Any thread. */
 uint64_t rdb_changes_ever(const struct node *node);
 uint64_t rdb_changes_unsaved(const struct node *node);
 /* Returns true if a primary refuses writes because the last save has failed. Any thread. */

@@ -253,7 +253,7 @@ static void act(struct cluster_shell *s, struct cluster_action *a, uint64_t now_
         return;
     case CLUSTER_ACTION_REPLICATE_STOP:
         s->following_id[0] = '\0';
-        repl_shell_lead(s->replication);
+        repl_shell_lead(s->replication, cluster_sync_has_all_writes(s->cluster));
         return;
     case CLUSTER_ACTION_PAUSE:
         release(s); /* the one before */

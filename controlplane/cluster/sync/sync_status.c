@@ -31,6 +31,12 @@ bool sync_self_is_member(const struct cluster *c)
     return record && sync_record_has(record, c->self->id, c->sync.incarnation);
 }
 
+bool cluster_sync_has_all_writes(const struct cluster *c)
+{
+    return sync_self_is_member(c) && sync_own_record(c)->mode != SYNC_MODE_NO &&
+           !sync_accepts_loss(c);
+}
+
 /* A primary of an earlier version, whose records lack the holdings, would never refute a listing.
  */
 bool sync_may_be_member(const struct cluster *c, const char *shard)

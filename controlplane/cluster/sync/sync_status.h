@@ -42,6 +42,8 @@ const char *cluster_sync_obstacle(const struct cluster *c, const struct cluster_
 uint64_t cluster_sync_lease_us(const struct cluster *c);
 /* Returns true if the newest known record of this node's shard is on. */
 bool cluster_sync_on(const struct cluster *c);
+/* Returns true if replies have waited for this node, and no operator has accepted a loss. */
+bool cluster_sync_has_all_writes(const struct cluster *c);
 /* Returns true if that record or this node's configuration has sync-replication yes. */
 bool cluster_sync_is_strict(const struct cluster *c);
 /* Returns the label (copy_position.h) for the data of this incarnation, or 0 if there is none. */

@@ -16,9 +16,10 @@ void repl_shell_follow(struct repl_shell *s, const char *ip, uint16_t port, bool
     f->restored = restored;
 }
 
-void repl_shell_lead(struct repl_shell *s)
+void repl_shell_lead(struct repl_shell *s, bool has_all_writes)
 {
     struct repl_following *f = &s->following;
+    f->has_all_writes = has_all_writes;
     f->former = (struct repl_former){.copied = f->copied,
                                      .restored = f->restored,
                                      .contact_us = repl_shell_standing(s).contact_us};

@@ -9,7 +9,8 @@ void repl_shell_follow(struct repl_shell *s, const char *ip, uint16_t port, bool
 /* Sets the node IDs of this node and of its primary, for later handshakes. */
 void repl_shell_identify(struct repl_shell *s, const char *node_id, const char *primary_id);
 /* We are a primary: what was applied stays, and is the beginning of a history of our own. */
-void repl_shell_lead(struct repl_shell *s);
+/* has_all_writes: of those that the former primary has acknowledged. */
+void repl_shell_lead(struct repl_shell *s, bool has_all_writes);
 /* Undoes repl_shell_lead() for a promotion that has served no slot. The node follows the same
  * primary again, and its data counts as the copy that it was, with the same age. */
 void repl_shell_resume(struct repl_shell *s, const char *ip, uint16_t port);

@@ -356,8 +356,7 @@ static void channels_hand_over(struct repl_shell *s, struct primary_link *link)
     f->link = link;
 }
 
-/* is_trusted: the shard's record has chosen the primary. If replies wait for the replicas, that one
- * has all acknowledged writes. */
+/* is_trusted: the shard's record has chosen the primary. */
 static void guard_prepare(struct repl_shell *s, struct primary_link *link, bool is_trusted)
 {
     struct repl_following *f = &s->following;
@@ -369,8 +368,8 @@ static void guard_prepare(struct repl_shell *s, struct primary_link *link, bool 
         return;
     }
     link->cautious = is_unordered;
-    bool has_persistence = c->appendonly || c->save[0] != '\0';
-    if (!has_persistence || (is_trusted && c->sync_replication != SYNC_MODE_NO))
+    link->is_synchronous = is_trusted && c->sync_replication != SYNC_MODE_NO;
+    if (!c->appendonly && c->save[0] == '\0')
         return;
     if (f->discarded_file[0] == '\0') /* a repeated attempt must not displace older files */
         discarded_file_name(f->discarded_file);

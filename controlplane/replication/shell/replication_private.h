@@ -37,6 +37,7 @@ struct repl_following {
     bool known;               /* our data is a state of the history ids.replid */
     void (*empty)(void *arg); /* once the link is released; NULL: the data stays */
     void *empty_arg;
+    bool has_all_writes;                      /* of repl_shell_lead() */
     bool is_backup;                           /* repl_shell_restores(), until the data is loaded */
     char discarded_file[DISCARDED_NAME_SIZE]; /* until a full resync succeeds; empty: not chosen */
     struct admin_request *waiting;            /* answered when it is settled */

@@ -68,6 +68,7 @@ static void own_history_begin(struct repl_shell *s)
     else
         repl_ids_renew(&s->ids, &s->rng);
     repl_history_branch(s, true);
+    s->history.history.branches[0].is_lossless = s->following.has_all_writes && s->following.known;
     repl_history_changed(s);
 }
 

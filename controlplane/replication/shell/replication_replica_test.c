@@ -394,7 +394,7 @@ static void on_empty(void *arg)
 static void test_emptied_behind_the_link(void **state)
 {
     follow();
-    repl_shell_lead(b.shell);
+    repl_shell_lead(b.shell, false);
     repl_shell_empty(b.shell, on_empty, NULL);
     run();
     assert_int_equal(b.emptied, 0);
@@ -409,7 +409,7 @@ static void test_emptied_behind_the_link(void **state)
 /* The link's lcore releases it after the promotion was ordered. */
 static void promote_and_abandon(void)
 {
-    repl_shell_lead(b.shell);
+    repl_shell_lead(b.shell, false);
     run();
     if (b.primary != NULL)
         lcore_sends(&b.primary->released);

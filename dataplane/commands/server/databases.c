@@ -14,6 +14,7 @@
 #include "occupied.h"
 #include "persistence_worker.h"
 #include "propagate.h"
+#include "rdb_save.h"
 #include "tracking.h"
 
 /* Returns the number of keys outside the slots that this node or its primary is importing. They are
@@ -390,6 +391,7 @@ void cmd_swapdb(struct call *c)
         if (!call_exclusive_begin(c))
             return;
         ks_swap(c->ks->shared, s.a, s.b);
+        rdb_swap_count(c->worker->node);
         /* After this, no lcore holds a slot number that was computed before the swap. */
         bool visited = call_each_lcore(c, swap_follow);
         tracking_flush(c->worker); /* the same key names now have different values */

@@ -2,6 +2,7 @@
 #include <inttypes.h>
 #include "cluster_view.h"
 #include "hash_slots.h"
+#include "persistence_worker.h"
 
 /* ---- a primary that states no history, such as Redis ---- */
 
@@ -72,8 +73,8 @@ static bool refuses(struct follower *f, enum history_relation relation,
     const struct copy_history *own = &f->link->history;
     if (!f->link->cautious || history_is_overruled(own, other))
         return false;
-    /* An operator has made this primary a replica, unless its file predates its promotion. */
-    bool was_demoted = own->is_primary && !history_is_overruled(other, own);
+    /* An operator has made this primary a replica, unless its file may predate a promotion. */
+    bool was_demoted = own->is_primary && !history_is_overruled(&(struct copy_history){0}, own);
     if (relation == HISTORY_UNKNOWN ? !seems_emptied(f, keys) : was_demoted)
         return false;
     if (relation == HISTORY_AHEAD && !other->is_primary &&
@@ -92,6 +93,20 @@ static bool refuses(struct follower *f, enum history_relation relation,
     return true;
 }
 
+static bool has_data(const struct follower *f)
+{
+    return ks_count(f->worker->ks->shared) > 0 || f->worker->node->persistence->functions.first;
+}
+
+/* A replica that has changed shards has only a spare copy of its former one. */
+static bool may_lose_acknowledged(const struct primary_link *link, const struct copy_history *other)
+{
+    const struct copy_history *own = &link->history;
+    if (history_lacks_only_unacknowledged(own, other))
+        return false;
+    return !link->is_synchronous || own->is_primary || history_is_related(own, other);
+}
+
 enum guard_verdict follower_guard(struct follower *f, const struct rdb_load_info *payload)
 {
     struct primary_link *link = f->link;
@@ -99,12 +114,17 @@ enum guard_verdict follower_guard(struct follower *f, const struct rdb_load_info
     history_end_at(&other, link->replid, link->offset);
     enum history_relation relation = history_compare(&link->history, &other);
     bool is_contained = relation == HISTORY_SAME || relation == HISTORY_BEHIND;
-    bool may_lose = !is_contained && ks_count(f->worker->ks->shared) > 0;
+    /* Deletions are writes too, if the payload would undo them. */
+    bool is_at_stake =
+        has_data(f) || (payload->keys > 0 && history_is_related(&link->history, &other));
+    bool may_lose = !is_contained && is_at_stake;
+    bool keeps = may_lose && has_data(f) && link->discarded_file[0] != '\0' &&
+                 may_lose_acknowledged(link, &other);
     if (may_lose && refuses(f, relation, &other, payload->keys))
         return GUARD_REFUSED;
     other.is_primary = false;
     if (may_lose && !link->tolerates_loss) /* this node's own replicas then follow it */
         history_order(&other, f->worker->now_ms);
     link->history = other;
-    return may_lose && link->discarded_file[0] != '\0' ? GUARD_KEEP_FIRST : GUARD_REPLACE;
+    return keeps ? GUARD_KEEP_FIRST : GUARD_REPLACE;
 }

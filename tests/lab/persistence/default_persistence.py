@@ -205,6 +205,33 @@ def damaged_primary():
     expect_refused("The files were not changed", replica)
 
 
+def forced_failover():
+    """Only the former primary of a failover that can lose acknowledged writes saves a file."""
+    cluster, = clusters((3, 1, "cluster-enabled yes", "cluster-node-timeout 2000", "repl-diskless-sync-delay 0"))
+    primary, replica = cluster.nodes[0], cluster.nodes[3]
+    for forced in False, True:
+        await_in_sync(primary, 1)
+        replica.pause()
+        if forced:
+            replica.kill()
+            ok(primary, "SET", "b", "acknowledged")
+        else:
+            with contextlib.closing(primary.new_client()) as client:
+                client.send("SET", "b", "unacknowledged")
+                time.sleep(0.05)
+        primary.kill()
+        if forced:
+            replica.start()
+            within(30, "TAKEOVER", lambda replica=replica: replica.call("CLUSTER", "FAILOVER", "TAKEOVER") == b"OK")
+        else:
+            replica.resume()
+        await_reply(replica, b"role:master", "INFO", "replication")
+        primary.start()
+        await_in_sync(replica, 1)
+        expect("a file", primary.file("discarded-1.rdb").exists(), forced)
+        primary, replica = replica, primary
+
+
 def idle_cluster():
     """It writes nothing to its disks, and keeps its links. A replica's own replica still gets its PINGs."""
     cluster, = clusters((3, 1, "cluster-enabled yes", "repl-diskless-sync-delay 0", "repl-ping-replica-period 1",
@@ -284,6 +311,20 @@ def newer_aof():
     expect("the key", NODE.call("GET", "key"), b"latest")
 
 
+def shortened_aof():
+    """The file ends at a checksum, so only the RDB file of the shutdown shows the loss."""
+    boot(NODE)
+    for value in range(1, 6):
+        expect("INCR", NODE.call("INCR", "n"), value)
+    NODE.stop()
+    data = increment().read_bytes()
+    increment().write_bytes(data[:data.rindex(MAGIC, 0, data.upper().rindex(b"INCR"))])
+    expect_refused("The append-only file has lost its end")
+    NODE.file("dump.rdb").rename(NODE.file("dump.rdb.restore"))
+    NODE.start()
+    expect("the counter", NODE.call("GET", "n"), b"5")
+
+
 def older_aof():
     """The AOF is left over from an earlier time, also from a release that recorded nothing about the RDB file."""
     for from_earlier_release in False, True:
@@ -301,4 +342,5 @@ def older_aof():
 
 
 run_cases(crash, power_cut, cache, changed_bits, changed_length, torn_writes, edited_file, damaged_replica, replica_without_data,
-          damaged_primary, idle_cluster, placed_while_stopped, placed_while_running, newer_aof, older_aof)
+          damaged_primary, forced_failover, idle_cluster, placed_while_stopped, placed_while_running, newer_aof,
+          shortened_aof, older_aof)

@@ -24,6 +24,12 @@ def main():
                  if path.name not in CREATED_BY_TEST}
         expect("missing files", {"dump.rdb", "nodes.conf", "appendonlydir", "appendonly.aof.manifest"} - set(modes), set())
         expect("open files", {name: oct(mode) for name, mode in modes.items() if mode & 0o077}, {})
+        node.start("--requirepass", "--first", "--masterauth second", "--user", "app", "on", ">third", "--hz", "11")
+        line = pathlib.Path(f"/proc/{node.process.pid}/cmdline").read_text()
+        expect("the command line", [word in line for word in ("first", "second", "third", "11")], [False, False, False, True])
+        ok(node, "AUTH", "--first")
+        ok(node, "CONFIG", "REWRITE")
+        expect("the configuration is open to others", os.stat(node.config).st_mode & 0o007, 0)
 
 
 end_with(main)

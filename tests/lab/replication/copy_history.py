@@ -140,6 +140,19 @@ def promoted_without_config_rewrite():
     expect("the later keys", keys(REPLICA, "new"), 10)
 
 
+def failover_without_config_rewrite():
+    begin()
+    ok(PRIMARY, "FAILOVER")
+    await_copy(PRIMARY, REPLICA)
+    PRIMARY.stop()
+    write(REPLICA, "new", 10)
+    REPLICA.stop()
+    for node in PRIMARY, REPLICA:
+        node.start()
+    await_refusal(REPLICA)
+    expect("the later keys", keys(REPLICA, "new"), 10)
+
+
 def serve_above_a_chain():
     begin()
     follow(THIRD, REPLICA)
@@ -163,7 +176,44 @@ def crash_before_the_annotation():
     await_refusal(REPLICA)
 
 
+def deletions_and_functions():
+    library = "#!lua name=l\nredis.register_function('f', function() return 1 end)"
+    for commands in [("FLUSHALL",)], [("FLUSHALL",), ("FUNCTION", "LOAD", library)]:
+        begin()
+        roll_back(PRIMARY, lambda commands=commands: (PRIMARY.pipeline(commands), await_copy(REPLICA, PRIMARY)))
+        await_refusal(REPLICA)
+
+
+def swap_before_the_first_replica():
+    begin(*RDB_ONLY)
+    write(THIRD, "old", 10)
+    ok(THIRD, "SAVE")
+    ok(THIRD, "SWAPDB", 3, 4)
+    follow(REPLICA, THIRD)
+    THIRD.kill()
+    THIRD.start()
+    await_refusal(REPLICA)
+
+
 # ---- the replica follows ----
+
+def older_base():
+    """The commands after it state a position that the loaded data does not have."""
+    begin()
+    bases = []
+    for prefix in "new", "other":
+        PRIMARY.call("BGREWRITEAOF")
+        time.sleep(1)
+        [base] = PRIMARY.file("appendonlydir").glob("*.base.rdb")
+        bases.append(base.read_bytes())
+        write(PRIMARY, prefix, 10)
+        await_copy(REPLICA, PRIMARY)
+    PRIMARY.kill()
+    base.write_bytes(bases[0])
+    PRIMARY.start()
+    await_copy(REPLICA, PRIMARY)
+    expect("the missing keys in the file", keys_in_file(REPLICA, "discarded-1.rdb", "new"), 10)
+
 
 def early_order():
     begin("repl-diskless-sync-delay 5")
@@ -265,7 +315,8 @@ def former_primary_with_swapdb():
 
 
 CASES = [older_aof, older_rdb_with_new_writes, writes_before_the_first_replica, lost_files_while_both_are_down,
-         promoted_without_config_rewrite, serve_above_a_chain, crash_before_the_annotation, early_order,
+         promoted_without_config_rewrite, failover_without_config_rewrite, serve_above_a_chain,
+         crash_before_the_annotation, deletions_and_functions, swap_before_the_first_replica, older_base, early_order,
          restarts_without_writes, crashes_need_no_full_resync, heartbeats_are_no_writes, flushall_and_restart,
          restore_reaches_a_chain, former_primary, former_primary_with_swapdb]
 CONFIGS = {node: node.file("slotwire.conf").read_text() for node in NODES}
