@@ -254,7 +254,10 @@ static bool has_voted_or_may(const struct cluster *c, const struct cluster_node 
 static bool blocks_others(const struct cluster *c)
 {
     bool is_ordered = c->election.forced && c->election.manual_by_force;
-    if (is_ordered || !node_has(c->self->primary, BUS_NODE_FAIL) ||
+    bool has_rival = election_other_failed_shards(c) > 0;
+    for (uint32_t i = 0; i < c->node_count && !has_rival; i++)
+        has_rival = candidacy_is_electable_sibling(c, c->nodes[i]);
+    if (is_ordered || !has_rival || !node_has(c->self->primary, BUS_NODE_FAIL) ||
         cluster_is_quorum(c, has_voted_or_may, NULL))
         return false;
     struct cluster_tally renewable = cluster_voters_tally(c, vote_is, &(unsigned){VOTE_RENEWABLE});
