@@ -98,6 +98,9 @@ bool history_is_overruled(const struct copy_history *own, const struct copy_hist
 bool history_lacks_only_unacknowledged(const struct copy_history *own,
                                        const struct copy_history *other)
 {
+    for (unsigned i = newer_count(own, other); i-- > 0;)
+        if (own->branches[i].written > 0)
+            return false;
     unsigned count = newer_count(other, own);
     return count > 0 && count < other->count && other->branches[count - 1].is_lossless;
 }

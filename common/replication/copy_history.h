@@ -14,6 +14,7 @@
 #include "slice.h"
 
 #define COPY_HISTORY_AUX "slotwire-history"
+#define SYNCED_HISTORY_AUX "slotwire-synced" /* the part of it that the AOF had synced */
 constexpr size_t HISTORY_ID_SIZE = 40;
 /* Redis reads at most 1,024 bytes of an annotation. */
 constexpr unsigned HISTORY_BRANCHES_MAX = 11;
@@ -54,7 +55,8 @@ bool history_is_related(const struct copy_history *a, const struct copy_history 
 /* Returns true if the other copy has taken an ordered branch since the two were last alike, and
  * this copy has no later order. */
 bool history_is_overruled(const struct copy_history *own, const struct copy_history *other);
-/* Returns true if the first branch that the other copy has taken since then is lossless. */
+/* Returns true if the first branch that the other copy has taken since then is lossless, and
+ * this copy has no writes on a branch of its own. */
 bool history_lacks_only_unacknowledged(const struct copy_history *own,
                                        const struct copy_history *other);
 /* Returns true if `later` is `earlier` with at most some more branches without writes. */

@@ -79,6 +79,17 @@ static void only_a_later_order_overrules(void **state)
     assert_false(history_is_overruled(&restored, &promoted));
 }
 
+static void an_election_covers_only_the_branch_before_it(void **state)
+{
+    const struct copy_history former = rooted(1, 500, 500);
+    struct copy_history elected = with(rooted(1, 470, 470), branch(2, 900, 900));
+    const struct copy_history resumed = with(former, branch(3, 30, 30));
+    assert_false(history_lacks_only_unacknowledged(&former, &elected));
+    elected.branches[0].is_lossless = true;
+    assert_true(history_lacks_only_unacknowledged(&former, &elected));
+    assert_false(history_lacks_only_unacknowledged(&resumed, &elected));
+}
+
 /* ---- against a model that lists each copy's writes ---- */
 
 struct copy {
@@ -243,6 +254,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(relations),
         cmocka_unit_test(only_a_later_order_overrules),
+        cmocka_unit_test(an_election_covers_only_the_branch_before_it),
         cmocka_unit_test(agrees_with_the_writes),
         cmocka_unit_test(messages_are_no_writes),
         cmocka_unit_test(the_longest_text_fits_a_line_of_redis),

@@ -97,7 +97,12 @@ static void history_take(struct copy_cursor *cursor, struct slice text, bool is_
     const struct copy_history stated = copy_history_parse(text);
     bool is_comparable = cursor->history_file_offset == 0 && stated.count > 0 &&
                          (cursor->history.count > 0 || cursor->has_no_data);
-    cursor->is_mismatched |= is_comparable && !history_continues(&cursor->history, &stated);
+    if (is_comparable && !history_continues(&cursor->history, &stated)) {
+        cursor->is_mismatched = true;
+        if (cursor->history.count == 0 ||
+            history_compare(&cursor->history, &stated) == HISTORY_BEHIND)
+            cursor->gap_file_offset = cursor->file_offset;
+    }
     cursor->history = cursor->is_mismatched ? (struct copy_history){0} : stated;
     cursor->history_advances = cursor->history.count > 0;
     cursor->is_resumable = is_resumable && cursor->history_advances;
@@ -134,6 +139,8 @@ void copy_cursor_rewind(struct copy_cursor *cursor)
 void copy_cursor_finish(struct copy_cursor *cursor, uint64_t heartbeat_bytes, uint64_t foreign_end)
 {
     struct history_branch *newest = &cursor->history.branches[0];
+    if (foreign_end >= cursor->gap_file_offset)
+        cursor->gap_file_offset = 0;
     if (foreign_end > 0 && foreign_end >= cursor->history_file_offset)
         history_forget(cursor);
     else if (cursor->history_bytes > heartbeat_bytes)

@@ -53,6 +53,7 @@ struct copy_cursor {
     bool history_advances, is_resumable;
     bool has_no_data;   /* no base and no command precedes the cursor */
     bool is_mismatched; /* a file has not continued the one before it, so no annotation is true */
+    uint64_t gap_file_offset; /* of the annotation that shows writes missing before it; 0: none */
     uint64_t history_file_offset; /* of the last annotation with a history */
     uint64_t history_bytes;       /* by which the commands have advanced it */
 };

@@ -20,7 +20,7 @@ static struct copy_history aux_history(struct slice fields)
     reader.string_max = HEAD_BYTES;
     while (history.count == 0 && rdb_read_byte(&reader, &opcode) == RDB_DONE &&
            opcode == RDB_OP_AUX && rdb_read_string(&reader, &string, &text) == RDB_DONE) {
-        bool is_history = slice_equal(text, slice_str(COPY_HISTORY_AUX));
+        bool is_history = slice_equal(text, slice_str(SYNCED_HISTORY_AUX));
         if (rdb_read_string(&reader, &string, &text) != RDB_DONE)
             break;
         if (is_history)
@@ -47,13 +47,11 @@ bool aof_is_shortened(const struct aof *a, const struct copy_history *loaded)
 {
     char name[AOF_SUFFIXED_SIZE];
     struct aof_covers covers;
-    /* A replica may have accepted an older copy since the save, and fetches what it lacks anyway.
-     */
-    if (!loaded->is_primary ||
-        !aof_covers_read(a->folder_fd, aof_name_with(a, AOF_COVERS_SUFFIX, name), &covers) ||
+    if (!aof_covers_read(a->folder_fd, aof_name_with(a, AOF_COVERS_SUFFIX, name), &covers) ||
         covers.fingerprints[0] != aof_rdb_fingerprint(AT_FDCWD, a->saved))
         return false;
     const struct copy_history saved = rdb_history(a->saved);
-    return history_compare(&saved, loaded) == HISTORY_AHEAD &&
+    /* A replica may have accepted an older copy since the save. */
+    return saved.is_primary && history_compare(&saved, loaded) == HISTORY_AHEAD &&
            !history_is_overruled(&saved, loaded);
 }

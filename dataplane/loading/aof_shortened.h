@@ -1,5 +1,5 @@
 /* Detects an AOF that has lost synced writes at its end. That looks like a crash, unless the RDB
- * file that the AOF claims to cover (aof_covers.h) has those writes.
+ * file that the AOF claims to cover (aof_covers.h) states that they were synced.
  *
  * Owner: the control thread, at the start. The function blocks on the disk, and changes no file. */
 #pragma once

@@ -394,6 +394,14 @@ static void history_finish(struct boot_aof *b)
                        b->frames.unchecked_end);
 }
 
+static void gap_report(struct boot_aof *b, const struct aof_file *file)
+{
+    strcpy(b->damage.place, "it follows writes that the files before it lack");
+    strcpy(b->damage.remedy, "Put back the base that belongs to it. " REMEDY_DAMAGED
+                             ". To start without those writes, insert #edited as its first line");
+    damage_found(b, file->name);
+}
+
 static void on_released(struct mail *mail, void *control)
 {
     struct boot_aof *b = container_from(mail, struct boot_aof, link.released);
@@ -404,7 +412,10 @@ static void on_released(struct mail *mail, void *control)
         b->from = 0;
         b->applied += b->link.applied;
         history_finish(b);
-        file_next(b);
+        if (b->cursor.gap_file_offset != 0)
+            gap_report(b, file);
+        else
+            file_next(b);
     }
 }
 
@@ -450,12 +461,13 @@ static bool file_open(struct boot_aof *b, const struct aof_file *file)
     return true;
 }
 
-/* Returns true after it has reported the failure. Only with appendfsync always has the AOF synced
- * all that a save contains. In a cluster, the shard's record detects the loss. */
+/* Returns true after it has reported the failure. A replica fetches what it lacks, and in a cluster
+ * the shard's record detects the loss. */
 static bool refuses_shortened(struct boot_aof *b)
 {
     const struct aof *a = aof_of(b);
-    if (b->again || b->node->cluster || config_appendfsync() != AOF_SYNC_ALWAYS ||
+    if (b->again || b->node->cluster ||
+        atomic_load_explicit(&b->node->follows, memory_order_relaxed) ||
         !aof_is_shortened(a, &b->cursor.history))
         return false;
     log_warning("The append-only file has lost its end, because %s has later writes. To load the "
@@ -474,8 +486,8 @@ static void file_next(struct boot_aof *b)
         if (refuses_shortened(b))
             return;
         if (b->cursor.is_mismatched) {
-            log_warning("The files of the append-only file do not continue each other, so writes "
-                        "may be missing. It is rewritten from the loaded data");
+            log_warning("The files of the append-only file do not continue each other. It is "
+                        "rewritten from the loaded data");
             atomic_store_explicit(&aof_of(b)->scheduled, true, memory_order_relaxed);
         }
         aof_unlisted_clear(aof_of(b));

@@ -104,18 +104,27 @@ void rdb_record_head(struct worker *w, struct rdb_writer *out, unsigned version)
         aux_number(out, JSON_VERSION_AUX, ks_json_version(w->ks->shared));
 }
 
-static void history_write(struct node *node, struct rdb_writer *out, uint64_t log_end)
+static void history_aux(struct rdb_writer *out, const char *name, struct copy_history history)
 {
     char text[HISTORY_TEXT_SIZE];
+    if (history.count > 0)
+        rdb_record_aux(out, name, (const char *)copy_history_print(&history, text).data);
+}
+
+static void history_write(struct node *node, struct rdb_writer *out, uint64_t log_end)
+{
+    if (aof_is_spoilt(node))
+        return;
     const struct history_record record = live_history_get(&node->repl.history);
-    const struct history_point here = {.log_restarts = repl_log_restarts(node->repl_log),
-                                       .log_end = log_end,
-                                       .log_written = repl_log_written(node->repl_log),
-                                       .changes = rdb_changes_ever(node)};
-    const struct copy_history history = history_record_at(&record, here);
-    if (history.count > 0 && !aof_is_spoilt(node))
-        rdb_record_aux(out, COPY_HISTORY_AUX,
-                       (const char *)copy_history_print(&history, text).data);
+    struct history_point at = {.log_restarts = repl_log_restarts(node->repl_log),
+                               .log_end = log_end,
+                               .log_written = repl_log_written(node->repl_log),
+                               .changes = rdb_changes_ever(node)};
+    history_aux(out, COPY_HISTORY_AUX, history_record_at(&record, at));
+    uint64_t synced = aof_stored(node);
+    at.log_end = synced < log_end ? synced : log_end;
+    if (record.is_logged && at.log_end > 0)
+        history_aux(out, SYNCED_HISTORY_AUX, history_record_at(&record, at));
 }
 
 void rdb_record_state(struct worker *w, struct rdb_writer *out, const char *repl_id,

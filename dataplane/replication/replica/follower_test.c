@@ -48,7 +48,10 @@ static void test_synchronous_acknowledgements(void **state)
     expect_sent(ACK("1", "0"));
     view->sync.acknowledge_as = 7;
     run();
-    expect_sent(SYNC_ACK("2", "27", "7"));
+    expect_sent("*7\r\n$8\r\nREPLCONF\r\n$3\r\nACK\r\n$2\r\n27\r\n$4\r\nSYNC\r\n$1\r\n7\r\n"
+                "$4\r\nIDLE\r\n$1\r\n1\r\n");
+    feed("\x16\x16"); /* LINK_IDLE_BYTE is no part of the stream */
+    expect_sent("");
     feed(SET_A_B SET_A_B "*1\r\n$5\r\nMULTI\r\n" SET_A_B);
     expect_sent(SYNC_ACK("2", "81", "7"));
     feed(SET_A_B);

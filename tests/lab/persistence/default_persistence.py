@@ -312,17 +312,19 @@ def newer_aof():
 
 
 def shortened_aof():
-    """The file ends at a checksum, so only the RDB file of the shutdown shows the loss."""
-    boot(NODE)
-    for value in range(1, 6):
-        expect("INCR", NODE.call("INCR", "n"), value)
-    NODE.stop()
-    data = increment().read_bytes()
-    increment().write_bytes(data[:data.rindex(MAGIC, 0, data.upper().rindex(b"INCR"))])
-    expect_refused("The append-only file has lost its end")
-    NODE.file("dump.rdb").rename(NODE.file("dump.rdb.restore"))
-    NODE.start()
-    expect("the counter", NODE.call("GET", "n"), b"5")
+    """The file ends at a checksum, or is empty, so only the RDB file of the shutdown shows the loss."""
+    for is_emptied in False, True:
+        boot(NODE)
+        for value in range(1, 6):
+            rewrite()
+            expect("INCR", NODE.call("INCR", "n"), value)
+        NODE.stop()
+        data = increment().read_bytes()
+        increment().write_bytes(b"" if is_emptied else data[:data.rindex(MAGIC, 0, data.upper().rindex(b"INCR"))])
+        expect_refused("The append-only file has lost its end")
+        NODE.file("dump.rdb").rename(NODE.file("dump.rdb.restore"))
+        NODE.start()
+        expect("the counter", NODE.call("GET", "n"), b"5")
 
 
 def older_aof():
