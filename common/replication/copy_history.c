@@ -110,8 +110,8 @@ bool history_continues(const struct copy_history *earlier, const struct copy_his
     unsigned at = 0, count = newer_count(later, earlier);
     while (at < count && later->branches[at].written == 0)
         at++;
-    if (at < count || earlier->count == 0 || at == later->count)
-        return at == count && earlier->count == 0;
+    if (at < count || at == later->count)
+        return false;
     const struct history_branch *last = &earlier->branches[0], *same = &later->branches[at];
     /* A branch without a log counts further changes until the next one begins. */
     return strcmp(same->id, last->id) == 0 &&

@@ -223,15 +223,13 @@ static void foreign_commands_void_the_history(void **state)
 
 static void a_file_continues_its_base(void **state)
 {
-    const struct copy_history base = rooted(1, 1000, 900), none = {0};
+    const struct copy_history base = rooted(1, 1000, 900);
     const struct copy_history restarted = with(base, branch(2, 0, 0));
     const struct copy_history later = rooted(1, 2000, 2000),
                               written = with(base, branch(2, 30, 30));
-    const struct copy_history fresh = rooted(1, 0, 0);
     assert_true(history_continues(&base, &base) && history_continues(&base, &restarted));
     assert_false(history_continues(&base, &later) || history_continues(&base, &written));
-    assert_false(history_continues(&restarted, &base) || history_continues(&none, &base));
-    assert_true(history_continues(&none, &fresh));
+    assert_false(history_continues(&restarted, &base));
 }
 
 /* The AOF thread lags behind the log. */

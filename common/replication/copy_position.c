@@ -95,14 +95,13 @@ static bool value_find(struct slice line, const char *head, struct slice *value)
 static void history_take(struct copy_cursor *cursor, struct slice text, bool is_resumable)
 {
     const struct copy_history stated = copy_history_parse(text);
-    bool is_comparable = cursor->history_file_offset == 0 && stated.count > 0 &&
-                         (cursor->history.count > 0 || cursor->has_no_data);
-    if (is_comparable && !history_continues(&cursor->history, &stated)) {
-        cursor->is_mismatched = true;
-        if (cursor->history.count == 0 ||
-            history_compare(&cursor->history, &stated) == HISTORY_BEHIND)
-            cursor->gap_file_offset = cursor->file_offset;
-    }
+    bool is_first = cursor->history_file_offset == 0 && stated.count > 0;
+    bool lacks_base = is_first && cursor->has_no_data && stated.branches[0].end > 0;
+    bool differs =
+        is_first && cursor->history.count > 0 && !history_continues(&cursor->history, &stated);
+    cursor->is_mismatched |= lacks_base || differs;
+    if (lacks_base || (differs && history_compare(&cursor->history, &stated) == HISTORY_BEHIND))
+        cursor->gap_file_offset = cursor->file_offset;
     cursor->history = cursor->is_mismatched ? (struct copy_history){0} : stated;
     cursor->history_advances = cursor->history.count > 0;
     cursor->is_resumable = is_resumable && cursor->history_advances;
