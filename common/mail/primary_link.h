@@ -33,15 +33,13 @@ struct primary_link {
     struct mail end;      /* control -> lcore */
     struct mail released; /* lcore -> control */
     struct mailbox *control, *lcore;
-    bool full; /* a payload comes first */
-    /* With full. No operator or failover has ordered it, so it is refused if it lacks writes. */
+    bool full; /* a payload comes first, for which the next five fields are */
+    /* No operator or failover has ordered it, so it is refused if it lacks writes. */
     bool cautious;
-    bool
-        is_synchronous; /* with full: the shard's record has chosen the primary, and replies wait */
     bool tolerates_loss;         /* instead of cautious, because of empty-primary-restart serve */
-    struct copy_history history; /* with full: of the node's data, so the payload's after synced */
-    char
-        discarded_file[DISCARDED_NAME_SIZE]; /* with full: keeps such writes; empty: nothing does */
+    bool is_synchronous;         /* the shard's record has chosen the primary, and replies wait */
+    struct copy_history history; /* of the node's data, so the payload's after synced */
+    char discarded_file[DISCARDED_NAME_SIZE]; /* keeps the writes that it lacks; empty: none */
     /* The replica has announced slotwire-stream. The payload is loaded while it arrives, and may
      * end at a later offset than the announced one: the lcore updates offset before synced. */
     bool direct;

@@ -165,8 +165,8 @@ void repl_shell_loaded(struct repl_shell *s, const char *replid, int64_t offset,
         if (!f->follows)
             repl_ids_shift(&s->ids, &s->rng, (uint64_t)offset);
     }
-    if (loaded.count == 0 &&
-        !f->follows) { /* to its replicas, the file is this node's first write */
+    /* To a primary's replicas, a file without a history is its first write. */
+    if (loaded.count == 0 && !f->follows) {
         char id[REPL_ID_SIZE + 1];
         repl_id_make(id, &s->rng);
         history_end_at(&loaded, id, 1);
