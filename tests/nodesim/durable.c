@@ -32,8 +32,7 @@ void evidence_take(void *evidence)
             continue;
         files_require(
             n, (e->of_rdb ? stored_in_rdb : stored_in_aof)(n, AFTER_POWER_CUT, e->tag, list));
-        if (!n->has_changed_bit) /* stored.c does not verify checksums */
-            list_observe(n, "the files", e->tag, list);
+        list_observe_files(n, e->tag, list);
     }
     if (has(aof) && has(written) && !has(always))
         stored_in_aof(e->node, AFTER_KILL, e->tag, &e->written);

@@ -73,6 +73,12 @@ void list_observe(const struct server *n, const char *where, unsigned tag, const
     }
 }
 
+void list_observe_files(const struct server *n, unsigned tag, const struct text *list)
+{
+    if (!n->has_changed_bit) /* stored.c does not verify checksums */
+        list_observe(n, "the files", tag, list);
+}
+
 [[noreturn]] static void anomaly(const char *kind, const struct operation *op)
 {
     fail(kind, "%s: the %s %u on %s from %.6f to %.6f left %zu elements", list_subject(op->tag),
@@ -95,7 +101,7 @@ void list_history_restart(const struct server *n)
     for (unsigned tag = 0; tag < TAGS && !n->is_arbiter; tag++) {
         struct restart r = {n, now_ns, killed_ns[n - nodes], {0}};
         (has(aof) ? stored_in_aof : stored_in_rdb)(n, AFTER_KILL, tag, &r.list);
-        list_observe(n, "the files", tag, &r.list);
+        list_observe_files(n, tag, &r.list);
         text_append(&histories[tag].restarts, (char *)&r, sizeof(r));
     }
     killed_ns[n - nodes] = 0;

@@ -28,6 +28,7 @@ unsigned list_value(const struct text *list, size_t index);
 bool list_contains(const struct text *list, const struct operation *op);
 /* Fails if the list contradicts any other that was seen. `where` names its place on the node. */
 void list_observe(const struct server *n, const char *where, unsigned tag, const struct text *list);
+void list_observe_files(const struct server *n, unsigned tag, const struct text *list);
 /* Names the list as the subject of the next failure, and returns its key. */
 const char *list_subject(unsigned tag);
 

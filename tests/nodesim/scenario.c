@@ -60,7 +60,9 @@ void on_output(const char *name, const char *line)
     n->refused_exit |= strstr(line, "can't exit. Use SHUTDOWN FORCE") != NULL;
     n->has_stray_keys |= strstr(line, "but the slot is assigned to another node") != NULL;
     /* The full resync that follows would hide a wrong offset. */
-    if (strstr(line, "protocol error in the command stream") && !strstr(line, "memory"))
+    bool refuses_damage = n->has_changed_bit && strstr(line, "Fatal error loading") != NULL;
+    if (strstr(line, "protocol error in the command stream") && !strstr(line, "memory") &&
+        !refuses_damage)
         fail("a malformed replication stream", "%s: %s", name, line);
     if (strstr(line, "differs on replica") != NULL)
         fail("a scrub has found a difference", "%s: %s", name, line);
