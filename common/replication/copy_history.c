@@ -26,7 +26,7 @@ static const struct history_branch *common_find(const struct copy_history *a, un
     return found;
 }
 
-/* The oldest branch stands for all that came before it. */
+/* Unless it is the root, the oldest branch also represents all forgotten writes. */
 static bool has_writes(const struct copy_history *h, unsigned at)
 {
     return h->branches[at].written > 0 || (at + 1 == h->count && !h->branches[at].is_root);

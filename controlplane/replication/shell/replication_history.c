@@ -45,7 +45,7 @@ static void branch_begin(struct repl_shell *s, uint64_t start, bool is_ordered)
 
 void repl_history_branch(struct repl_shell *s, bool is_ordered)
 {
-    /* The log stands still while it is off, and may have been on for a moment already. */
+    /* The offset is constant while the log is off, but the log may already have been enabled. */
     uint64_t start = s->history.is_logged ? point_now(s).log_end : s->history.starts[0];
     s->history.history = repl_history_now(s);
     branch_begin(s, start, is_ordered);
